@@ -15,8 +15,8 @@ from tests.policy.scenery import Alone, Among, observe
 from zkboot.backup.manifest import backup_name_at
 from zkboot.cli import output
 from zkboot.cli.status import Figures, Next, Status, Stream
-from zkboot.loop.chores import CHORES
-from zkboot.loop.turn import Turn, in_lines
+from zkboot.loop.cycle import CycleResult, format_decision_multiline
+from zkboot.loop.housekeeping_tasks import HOUSEKEEPING_TASKS
 from zkboot.policy import decide_by_table
 from zkboot.policy.table import COMMON_RULES, ROWS, Row, RowConditions
 
@@ -44,7 +44,7 @@ Each [turn](glossary.md) takes **the first row whose conditions all hold** ([tab
 
 
 def policy() -> str:
-    """The tables of zkboot/policy/table.py and zkboot/loop/chores.py."""
+    """The tables of zkboot/policy/table.py and zkboot/loop/housekeeping_tasks.py."""
     lines = [POLICY]
     starts = [index for index, row in enumerate(ROWS) if row.name in PARTS]
     for start, end in pairwise([*starts, len(ROWS)]):
@@ -53,7 +53,10 @@ def policy() -> str:
     lines += [f"- {link(rule.__name__, rule)}: {does}" for rule, does in COMMON_RULES.items()]
     lines += ["", "## Chores", "", "They follow the action. If one fails, the log message says `could not …`.", ""]
     lines += ["| chore | in which turn | what is done |", "|---|---|---|"]
-    lines += [f"| {name} | {'any' if chore.always else 'a healthy one'} | {chore.does} |" for name, chore in CHORES.items()]
+    lines += [
+        f"| {name} | {'any' if chore.runs_when_unhealthy else 'a healthy one'} | {chore.description} |"
+        for name, chore in HOUSEKEEPING_TASKS.items()
+    ]
     lines += ["", "Before any turn, each minute's check purges old snapshots and logs if a disk fills up."]
     return "\n".join(lines) + "\n"
 
@@ -116,7 +119,7 @@ def halted() -> str:
     """The page with each example, the lines below its mark, as `zkboot plan` says it."""
 
     def said(mark: re.Match[str]) -> str:
-        return mark[1] + indent(example(in_lines(decide_by_table(observe(HALTS[mark[2]])))), "> ") + "\n"
+        return mark[1] + indent(example(format_decision_multiline(decide_by_table(observe(HALTS[mark[2]])))), "> ") + "\n"
 
     return re.sub(r"(<!-- halt: (.*) -->\n)(?:>.*\n)+", said, (HERE / "halted.md").read_text(encoding="utf-8"))
 
@@ -127,7 +130,7 @@ def troubleshooting() -> str:
     decision = decide_by_table(seen)
     figures = {1: Figures("3.9.7", 0, 14, 86_400 * 9), 2: Figures(), 3: Figures("3.9.7", 0, 11, 86_400 * 9)}
     due = Next(backup=3600 * 13, drill=86_400 * 4, audit=240)
-    told = output.status(Status(Turn(seen, decision, decision.reason), figures, next=due, stream=Stream(4.0, "")))
+    told = output.status(Status(CycleResult(seen, decision, decision.reason), figures, next=due, stream=Stream(4.0, "")))
     shown = f"```text\n{example(told)}\n```\n"
     page = (HERE / "troubleshooting.md").read_text(encoding="utf-8")
     return re.sub(r"(<!-- status, written by `make docs` -->\n\n)```text\n(?:.*\n)*?```\n", lambda mark: mark[1] + shown, page)

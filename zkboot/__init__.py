@@ -18,7 +18,7 @@ __version__ = "0.10.0"
 # Kept names that took other arguments in a release, and never moved: the table of former names is not asked for them.
 # Their former variants are in `legacy.in_place`.
 CHANGED_IN_PLACE = {
-    "zkboot.actions.writing": ("own_claim", "put_report", "report_membership"),
+    "zkboot.actions.state_writes": ("own_claim", "put_report", "report_membership"),
     "zkboot.backup.tarball": ("Written",),
     "zkboot.model.facts": ("Disk",),
     "zkboot.model.cycle": ("Decision", "Observation"),

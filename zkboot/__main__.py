@@ -24,7 +24,7 @@ def main(argv: list[str] | None = None) -> int:
 def _ends_light(arguments: list[str]) -> bool:
     from zkboot.loop import quick_check
 
-    return quick_check.ends_here(arguments)
+    return quick_check.is_timer_run_on_healthy_node(arguments)
 
 
 if __name__ == "__main__":

@@ -7,26 +7,26 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 # Exit codes of every command.
-DONE = 0
-FAILED = 1
-USAGE = 2
-WAITING = 3
-HALTED = 4
+EXIT_DONE = 0
+EXIT_FAILED = 1
+EXIT_USAGE = 2
+EXIT_WAITING = 3
+EXIT_HALTED = 4
 
 
 class ZkbootError(Exception):
     """The base class of zkboot's errors. The text is "problem; next step". A colon at the problem's end replaces the ";"."""
 
-    exit_code = FAILED
+    exit_code = EXIT_FAILED
 
     def __init__(self, problem: str = "", next_step: str = "") -> None:
-        joint = " " if problem.endswith(":") else "; "
-        super().__init__(problem + joint + next_step if next_step else problem)
+        separator = " " if problem.endswith(":") else "; "
+        super().__init__(problem + separator + next_step if next_step else problem)
         self.problem = problem.removesuffix(":")
         self.next_step = next_step
 
     @property
-    def facts(self) -> dict[str, object]:
+    def json_fields(self) -> dict[str, object]:
         """The fields by which the output of --json describes the error."""
         return {"error": str(self), "next_step": self.next_step or None, "exit_code": self.exit_code}
 
@@ -34,88 +34,88 @@ class ZkbootError(Exception):
 class SettingsError(ZkbootError):
     """The settings cannot be used. The message lists every problem with file, line and key."""
 
-    exit_code = USAGE
+    exit_code = EXIT_USAGE
 
 
 class UsageError(ZkbootError):
     """The command line cannot be used."""
 
-    exit_code = USAGE
+    exit_code = EXIT_USAGE
 
 
 class UnknownFact(ZkbootError):
     """A fact could not be read (timeout, throttling, access denied, connection refused). Unknown never means absent."""
 
-    exit_code = WAITING
+    exit_code = EXIT_WAITING
 
     @property
-    def lasts(self) -> bool:
+    def is_permanent(self) -> bool:
         """Whether a retry is useless until an operator has acted."""
-        return self.exit_code != WAITING
+        return self.exit_code != EXIT_WAITING
 
 
-class Denied(UnknownFact):
+class AccessDenied(UnknownFact):
     """AWS refuses a call, because the role or the credentials lack a permission."""
 
 
-class Stale(ZkbootError):
+class StaleState(ZkbootError):
     """The state changed after the decision, for example a compare-and-set failed.
 
     Nothing was done; the next cycle decides again.
     """
 
-    exit_code = WAITING
+    exit_code = EXIT_WAITING
 
 
 class Halted(ZkbootError):
     """An operator must decide how to continue."""
 
-    exit_code = HALTED
+    exit_code = EXIT_HALTED
 
 
-class Ended(BaseException):
+class EndedBySignal(BaseException):
     """A signal has asked this command to end.
 
     This class is no Exception, so no handler on the way treats the signal as a failure. `remaining_work` tells the operator what
     is left to do, if the command line alone does not tell.
     """
 
-    def __init__(self, number: int, left: str = "") -> None:
-        super().__init__(number)
-        self.number = number
-        self.left = left
+    def __init__(self, signal_number: int, remaining_work: str = "") -> None:
+        super().__init__(signal_number)
+        self.signal_number = signal_number
+        self.remaining_work = remaining_work
 
 
 @contextmanager
-def if_ended(left: str) -> Iterator[None]:
+def remaining_work_on_signal(remaining_work: str) -> Iterator[None]:
     """Attach `remaining_work` to an EndedBySignal that is raised inside the block, unless the error has its own text."""
     try:
         yield
-    except Ended as ended:
-        raise Ended(ended.number, ended.left or left) from None
+    except EndedBySignal as ended:
+        raise EndedBySignal(ended.signal_number, ended.remaining_work or remaining_work) from None
 
 
 class NewerSchema(UnknownFact):
     """A stored document has a newer schema than this zkboot understands. The node waits until zkboot is upgraded."""
 
 
-class Unsupported(UnknownFact):
+class UnsupportedSetup(UnknownFact):
     """zkboot cannot run this setup. Waiting does not help; an operator must change the setup."""
 
-    exit_code = HALTED
+    exit_code = EXIT_HALTED
 
 
-class NoRoom(ZkbootError):
+class NotEnoughDiskSpace(ZkbootError):
     """A disk has too little free space. The message names the disk and the space that is needed."""
 
-    exit_code = WAITING
+    exit_code = EXIT_WAITING
 
 
-class Unfit(ZkbootError):
+class IncompatibleSettings(ZkbootError):
     """This node's settings do not fit the data that it would take over. The message names the setting."""
 
-    exit_code = WAITING
+    exit_code = EXIT_WAITING
 
 
-class Damaged(ZkbootError):
+class DamagedData(ZkbootError):
     """Stored data fails verification (seal, checksum or a missing record). The message names the file and the offset."""

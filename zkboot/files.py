@@ -8,12 +8,12 @@ from typing import BinaryIO
 
 from zkboot.errors import UnknownFact
 
-PRIVATE_FILE = 0o600
-PRIVATE_FOLDER = 0o700
+PRIVATE_FILE_MODE = 0o600
+PRIVATE_FOLDER_MODE = 0o700
 
 
 @contextmanager
-def unknown_on_error() -> Iterator[None]:
+def os_errors_as_unknown_fact() -> Iterator[None]:
     """Turn an OSError into UnknownFact with the file's name: after such an error, it is unknown what the disk holds."""
     try:
         yield
@@ -43,9 +43,9 @@ def exists(path: str) -> bool:
     return True
 
 
-def is_locked(path: str, flags: int = 0) -> bool:
+def is_locked(path: str, open_flags: int = 0) -> bool:
     """Whether a process holds a lock (`flock`) on this file or folder. `open_flags` are passed to `os.open`. Raises OSError."""
-    descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC | flags)
+    descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC | open_flags)
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError:
@@ -55,7 +55,7 @@ def is_locked(path: str, flags: int = 0) -> bool:
     return False
 
 
-def listing(folder: str) -> list[str]:
+def list_folder(folder: str) -> list[str]:
     """Return the sorted names in a folder, or an empty list if there is no such folder. Raises OSError."""
     try:
         return sorted(os.listdir(folder))
@@ -63,43 +63,43 @@ def listing(folder: str) -> list[str]:
         return []
 
 
-def room(folder: str) -> int:
+def free_bytes(folder: str) -> int:
     """Return the free bytes on the disk of this folder. Raises OSError."""
-    found = os.statvfs(folder)
-    return found.f_bavail * found.f_frsize
+    stats = os.statvfs(folder)
+    return stats.f_bavail * stats.f_frsize
 
 
-def write(path: str, text: str) -> None:
+def write_atomically(path: str, text: str) -> None:
     """Write a file so that even a power cut leaves either the old or the new content. Raises OSError.
 
     The file has the mode 0600 and the owner of its folder.
     """
-    with replacing(path, f"{path}.zkboot-new") as file:
+    with replace_atomically(path, f"{path}.zkboot-new") as file:
         file.write(text.encode())
 
 
 @contextmanager
-def replacing(path: str, new: str) -> Iterator[BinaryIO]:
+def replace_atomically(path: str, temporary_path: str) -> Iterator[BinaryIO]:
     """Yield a new file at `temporary_path`, which replaces the file at `path` once it is completely written. Raises OSError."""
-    remove(new)
+    remove_if_exists(temporary_path)
     try:
-        with os.fdopen(create(new), "wb") as file:
+        with os.fdopen(create_private_file(temporary_path), "wb") as file:
             yield file
             file.flush()
             os.fsync(file.fileno())
-        os.rename(new, path)
+        os.rename(temporary_path, path)
     except BaseException as error:
-        remove(new)
+        remove_if_exists(temporary_path)
         if isinstance(error, OSError) and error.filename is None:
             error.filename = path  # the error of a failed write has no file name
         raise
-    sync_folder(os.path.dirname(path))
+    fsync_folder(os.path.dirname(path))
 
 
-def create(path: str) -> int:
+def create_private_file(path: str) -> int:
     """Create a file with the mode 0600 and the owner of its folder, and return a descriptor for writing. Raises OSError."""
-    descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC, PRIVATE_FILE)
-    _give_to_owner_of(os.path.dirname(path), descriptor)
+    descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC, PRIVATE_FILE_MODE)
+    _chown_like_folder(os.path.dirname(path), descriptor)
     return descriptor
 
 
@@ -107,14 +107,14 @@ def make_folder(path: str) -> None:
     """Create a folder and its missing parents, each with the mode 0700 and the owner of its parent. Raises OSError."""
     if os.path.isdir(path):
         return
-    above = os.path.dirname(path)
-    make_folder(above)
-    os.mkdir(path, PRIVATE_FOLDER)
-    _give_to_owner_of(above, path)
-    sync_folder(above)
+    parent = os.path.dirname(path)
+    make_folder(parent)
+    os.mkdir(path, PRIVATE_FOLDER_MODE)
+    _chown_like_folder(parent, path)
+    fsync_folder(parent)
 
 
-def remove(path: str) -> None:
+def remove_if_exists(path: str) -> None:
     """Remove a file if it exists. Raises OSError."""
     try:
         os.unlink(path)
@@ -122,14 +122,14 @@ def remove(path: str) -> None:
         return
 
 
-def rename(old: str, new: str) -> None:
+def rename_durably(old_path: str, new_path: str) -> None:
     """Rename a file or folder, so that the new name survives a power cut. Raises OSError."""
-    os.rename(old, new)
-    sync_folder(os.path.dirname(new))
-    sync_folder(os.path.dirname(old))
+    os.rename(old_path, new_path)
+    fsync_folder(os.path.dirname(new_path))
+    fsync_folder(os.path.dirname(old_path))
 
 
-def sync_folder(path: str) -> None:
+def fsync_folder(path: str) -> None:
     descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
     try:
         os.fsync(descriptor)
@@ -137,7 +137,7 @@ def sync_folder(path: str) -> None:
         os.close(descriptor)
 
 
-def _give_to_owner_of(folder: str, file: int | str) -> None:
+def _chown_like_folder(folder: str, file: int | str) -> None:
     """Give a file or folder the owner of `folder`.
 
     The server runs as its own user, and must be able to rewrite the files that zkboot, as root, creates in the server's folders.

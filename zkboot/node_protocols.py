@@ -21,7 +21,7 @@ from zkboot.model import (
 )
 
 
-class Peer(NamedTuple):
+class ServerStats(NamedTuple):
     """A server's answer to `srvr`, and for a leader also its answer to `mntr`."""
 
     mode: Mode
@@ -29,8 +29,8 @@ class Peer(NamedTuple):
     synced_followers: int = 0  # from a leader: the voters that follow it with all data
     quorum_size: int = 0  # from a leader: the number of voters in its configuration
     synced_observers: int | None = None  # from a leader
-    late: bool = False  # a leader did not answer `mntr` in time, so its figures are unknown
-    znodes: int = 0  # the number of znodes in the server's tree
+    mntr_timed_out: bool = False  # a leader did not answer `mntr` in time, so its figures are unknown
+    znode_count: int = 0  # the number of znodes in the server's tree
     snapshot_seconds: float | None = None  # from a leader: how long it needs to write a snapshot
 
     @property
@@ -39,11 +39,11 @@ class Peer(NamedTuple):
         return self.zxid >> 32
 
     @property
-    def has_written(self) -> bool:
+    def has_transaction_in_epoch(self) -> bool:
         """Whether the server has a transaction of its current epoch."""
         return self.zxid & 0xFFFFFFFF != 0
 
-    def behind(self, leader: "Peer") -> int | None:
+    def transactions_behind(self, leader: "ServerStats") -> int | None:
         """Return the number of transactions by which this server lags the leader.
 
         Return None if the lag is unknown, because the server does not serve or is in another epoch.
@@ -53,7 +53,7 @@ class Peer(NamedTuple):
         return max(leader.zxid - self.zxid, 0)
 
 
-class View(NamedTuple):
+class ConfigurationAndIdentity(NamedTuple):
     """What a client reads from a server: the configuration, and the identity znode (None if that znode does not exist)."""
 
     configuration: Configuration
@@ -63,42 +63,46 @@ class View(NamedTuple):
 class ServerApi(Protocol):
     """The control of this node's server process, and the requests to the ensemble's servers."""
 
-    def process(self, patient: bool = False) -> ServerProcess:
+    def inspect_process(self, wait_longer: bool = False) -> ServerProcess:
         """Return the state of this node's server. With `wait_longer`, the server gets some more seconds to answer."""
 
     def start(self) -> None: ...
 
     def stop(self) -> None: ...
 
-    def ask(self, addresses: frozenset[str]) -> dict[str, Peer | None]:
+    def query_stats(self, addresses: frozenset[str]) -> dict[str, ServerStats | None]:
         """Send `srvr` to all addresses at once. The value is None for a server that does not answer in time."""
 
-    def pulse(self, address: str) -> ProbeResult | None:
+    def probe_health(self, address: str) -> ProbeResult | None:
         """Send a health probe through that server, which changes no znode. Return None if the server does not claim to serve."""
 
-    def watch_connections(self) -> None:
+    def set_quorum_tcp_timeouts(self) -> None:
         """Let the kernel close the server's connections to other members if their hosts become unresponsive."""
 
-    def view(self, address: str) -> View:
+    def read_configuration_and_identity(self, address: str) -> ConfigurationAndIdentity:
         """Read the configuration and the identity znode through that server."""
 
-    def compare(self, address: str, leader: str) -> CanaryComparison:
+    def compare_with_leader(self, address: str, leader_address: str) -> CanaryComparison:
         """Compare the server at `address` with the leader. A client reads from the server first."""
 
-    def reconfigure(self, address: str, password: str, change: Reconfiguration, done: Callable[[], None] = ...) -> Configuration:
+    def reconfigure(
+        self, address: str, password: str, change: Reconfiguration, on_committed: Callable[[], None] = ...
+    ) -> Configuration:
         """Change the members through that server, by compare-and-set, and return the new configuration.
 
         Raises StaleState if the version is no longer `change.version`, or if the ensemble refuses for now (the message says why).
         `on_committed` is called if the change is seen committed before the session is closed.
         """
 
-    def prove(self, address: str, password: str, identity: ClusterIdentity, former: ClusterIdentity | None = None) -> None:
+    def write_identity_znode(
+        self, address: str, password: str, identity: ClusterIdentity, restored_identity: ClusterIdentity | None = None
+    ) -> None:
         """Write the identity znode through that server, within a time limit. A quorum has acknowledged the write on return.
 
         The znode of another cluster is not overwritten, except that of `restored_identity`, whose backup was restored here.
         """
 
-    def confirm(self, address: str, identity: ClusterIdentity) -> None:
+    def confirm_quorum(self, address: str, identity: ClusterIdentity) -> None:
         """Prove the quorum without a password: send a write that the ensemble refuses.
 
         A quorum has acknowledged the refusal when this returns. Raises StaleState if the ensemble has another identity.
@@ -108,32 +112,34 @@ class ServerApi(Protocol):
 class DiskApi(Protocol):
     """This node's data and configuration folders, and the small state files on its root disk."""
 
-    def read(self) -> Disk:
+    def inspect(self) -> Disk:
         """Return what the disk holds now."""
 
-    def mend(self) -> bool:
+    def repair_torn_logs(self) -> bool:
         """Repair logs that a full disk has torn, and return whether a log was repaired. The server must be stopped."""
 
-    def archive(self) -> QuarantineEntry | None:
+    def quarantine_data(self) -> QuarantineEntry | None:
         """Move the data, the generation file and the configuration into the quarantine.
 
         Return the new quarantine entry, or None if there was nothing to move. The next call completes an interrupted move.
         """
 
-    def bring_back(self, name: str) -> None:
+    def move_back_from_quarantine(self, name: str) -> None:
         """Move the quarantine entry `name` back to the empty disk. Nothing happens if the entry was moved back already."""
 
-    def adopt(self, identity: ClusterIdentity, server_id: int, configuration: Configuration) -> None:
+    def adopt_data(self, identity: ClusterIdentity, server_id: int, configuration: Configuration) -> None:
         """Take over data that was made without zkboot: write the ensemble's configuration, then the generation file."""
 
-    def build_empty(self, identity: ClusterIdentity, server_id: int, configuration: Configuration, epoch: int) -> None:
+    def build_empty_seed(self, identity: ClusterIdentity, server_id: int, configuration: Configuration, epoch: int) -> None:
         """Build the disk of a new, empty cluster. The configuration has this node alone. The generation file is written last.
 
         If `epoch` is above 0, it is written to both epoch files. It is higher than the epoch of every leader of an earlier
         generation.
         """
 
-    def build_from_own(self, identity: ClusterIdentity, server_id: int, configuration: Configuration, epoch: int) -> None:
+    def build_seed_from_own_data(
+        self, identity: ClusterIdentity, server_id: int, configuration: Configuration, epoch: int
+    ) -> None:
         """Build a seed's disk from this node's own data.
 
         Both epoch files get `epoch`, and a pending configuration is removed. The generation file is written last.
@@ -145,38 +151,38 @@ class DiskApi(Protocol):
         The version of that configuration is below the members' own version.
         """
 
-    def rewind(self, epoch: int) -> str:
+    def expire_sessions_and_skip_sequences(self, epoch: int) -> str:
         """Add transactions of that epoch to a seed's data, which end all sessions and skip sequence numbers.
 
         The transactions are added atomically, and only once. Return a log message, or "".
         """
 
-    def fence(self) -> None:
+    def mark_commit_point_passed(self) -> None:
         """Note in the generation file that the record says `started`, so that the seed may start without reading the record."""
 
-    def mark_over(self) -> None:
+    def mark_generation_replaced(self) -> None:
         """Write into the generation file that the generation was replaced, so that its server does not start without the record.
 
         Building a new disk removes this flag.
         """
 
-    def prepare_start(self, digest: str | None, aside: bool, znodes: int = 0) -> None:
+    def write_server_config(self, super_digest: str | None, set_pending_aside: bool, znode_count: int = 0) -> None:
         """Write zoo.cfg from the settings, right before a start. The dynamic configuration file stays.
 
         A pending configuration is put back, unless `set_pending_aside` is true. If `super_digest` is None, the present digest
         stays. `znode_count` is the size of the leader's tree; with 0, the size of this node's own snapshot counts.
         """
 
-    def promise(self) -> None:
+    def record_promise(self) -> None:
         """Record on the root disk that this node has promised to keep its server stopped (an `empty` report)."""
 
-    def release(self) -> None:
+    def clear_promise(self) -> None:
         """Remove the flag that `record_promise` has written."""
 
-    def load(self) -> dict[str, object]:
+    def load_node_state(self) -> dict[str, object]:
         """Return the node state (`zkboot.loop.node_state`), or {} if the file is missing or damaged."""
 
-    def save(self, state: dict[str, object]) -> None:
+    def save_node_state(self, state: dict[str, object]) -> None:
         """Store the node state. If the disk is full or read-only, the state lasts only until the next boot."""
 
 
@@ -194,14 +200,14 @@ class Clock(Protocol):
     def sleep(self, seconds: float) -> None: ...
 
 
-class Tls:
+class TlsApi:
     """This node's certificates and TLS settings. This base class serves a node without TLS."""
 
-    def level(self) -> TlsStage:
+    def current_stage(self) -> TlsStage:
         """Return the TLS stage for which this node's server was last prepared."""
         return TlsStage.PLAIN
 
-    def prepare(self, level: TlsStage | None) -> str:
+    def prepare_for_stage(self, stage: TlsStage | None) -> str:
         """Prepare the certificate and the settings for a server at that TLS stage. None means the present stage.
 
         If no new certificate can be made, the present certificate is kept, and the returned text says so. Raises UnknownFact if
@@ -214,26 +220,26 @@ class Tls:
 
         A secret that cannot be used is named in that text, and is remembered for `status` and the metrics.
         """
-        return self.prepare(None)
+        return self.prepare_for_stage(None)
 
     def check_secrets(self) -> None:
         """Raise UnknownFact if a server that starts now would keep outdated certificates or passwords. No server file changes."""
 
-    def to_connect(self) -> Mapping[str, Any]:
+    def client_options(self) -> Mapping[str, Any]:
         """Return the TLS options of a client that connects to a member as this node. They are empty without TLS."""
         return {}
 
 
-PLAIN = Tls()
+NO_TLS = TlsApi()
 
 
-class Probes:
+class JoinDiagnostics:
     """The sources of evidence for why this node's server cannot join.
 
     No decision depends on this evidence. This base class finds no evidence.
     """
 
-    def connect(self, address: str, port: int) -> OSError | None:
+    def try_connect(self, address: str, port: int) -> OSError | None:
         """Open a TCP connection and close it. Return the error, or None if the connection was accepted."""
         return None
 
@@ -242,4 +248,4 @@ class Probes:
         return []
 
 
-NO_PROBES = Probes()
+NO_DIAGNOSTICS = JoinDiagnostics()

@@ -11,48 +11,48 @@ T = TypeVar("T")
 R = TypeVar("R")
 
 
-def read(function: Callable[[T], R], items: Iterable[T], at_once: int) -> list[R]:
+def map_in_threads(function: Callable[[T], R], items: Iterable[T], max_threads: int) -> list[R]:
     """Call the function for all items in threads, and return the results in the items' order. The function's errors are raised.
 
     Python waits for the threads of an executor before it exits. It does not wait for daemon threads, so Ctrl-C ends zkboot at
     once, even if a store does not answer.
     """
-    waiting = deque((item, Future[R]()) for item in items)
-    results = [result for _, result in waiting]
+    queue = deque((item, Future[R]()) for item in items)
+    futures = [future for _, future in queue]
 
-    def work() -> None:
-        while waiting:
+    def run_queued() -> None:
+        while queue:
             try:
-                item, result = waiting.popleft()
+                item, future = queue.popleft()
             except IndexError:  # another thread was faster
                 return
             try:
-                result.set_result(function(item))
+                future.set_result(function(item))
             except BaseException as error:
-                result.set_exception(error)
+                future.set_exception(error)
 
-    for _ in results[:at_once]:
-        Thread(target=work, daemon=True).start()
+    for _ in futures[:max_threads]:
+        Thread(target=run_queued, daemon=True).start()
     try:
-        return [result.result() for result in results]
+        return [future.result() for future in futures]
     finally:
-        waiting.clear()
+        queue.clear()
 
 
-def beside(slow: Callable[[], R], meanwhile: Callable[[], object], every: float) -> R:
+def run_with_heartbeat(task: Callable[[], R], heartbeat: Callable[[], object], interval_seconds: float) -> R:
     """Run `task` in a thread, call `heartbeat` every `interval_seconds`, and return the task's result or raise its error.
 
     As in `map_in_threads`, Ctrl-C does not wait for the thread.
     """
-    result = Future[R]()
+    future = Future[R]()
 
-    def work() -> None:
+    def run_task() -> None:
         try:
-            result.set_result(slow())
+            future.set_result(task())
         except BaseException as error:
-            result.set_exception(error)
+            future.set_exception(error)
 
-    Thread(target=copy_context().run, args=(work,), daemon=True).start()
-    while wait([result], every).not_done:
-        meanwhile()
-    return result.result()
+    Thread(target=copy_context().run, args=(run_task,), daemon=True).start()
+    while wait([future], interval_seconds).not_done:
+        heartbeat()
+    return future.result()

@@ -4,11 +4,11 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 
-def _pass_on(when: str, name: str) -> None:
+def _no_op_hook(when: str, name: str) -> None:
     """Do nothing. Only tests install another hook."""
 
 
-hook: Callable[[str, str], None] = _pass_on
+hook: Callable[[str, str], None] = _no_op_hook
 
 
 @contextmanager

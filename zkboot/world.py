@@ -8,10 +8,18 @@ from collections.abc import Callable
 from typing import NamedTuple, Protocol
 
 from zkboot.model import BackupSummary, ClusterIdentity, ClusterRecord, GenerationOrigin, Group, LocalNode, Report
-from zkboot.node_protocols import NO_PROBES, PLAIN, Clock, DiskApi, Probes, ServerApi, Tls
+from zkboot.node_protocols import (
+    NO_DIAGNOSTICS,
+    NO_TLS,
+    Clock,
+    DiskApi,
+    JoinDiagnostics,
+    ServerApi,
+    TlsApi,
+)
 
 
-class Stored(NamedTuple):
+class StoredObject(NamedTuple):
     """An object that was read from the store. `modified` and `date` are seconds since 1970 by the store's clock."""
 
     body: bytes
@@ -20,7 +28,7 @@ class Stored(NamedTuple):
     date: float
 
 
-class Listed(NamedTuple):
+class ListingEntry(NamedTuple):
     """One entry of a listing of the store."""
 
     key: str
@@ -28,137 +36,137 @@ class Listed(NamedTuple):
     modified: float
 
 
-class Store(Protocol):
+class StateStore(Protocol):
     """The cluster's shared state: objects in the S3 bucket, and secrets in SSM."""
 
-    def get(self, key: str, listed: Listed | None = None) -> Stored | None:
+    def get(self, key: str, listing_entry: ListingEntry | None = None) -> StoredObject | None:
         """Return the object, or None if the store answers 404.
 
         If the caller passes the object's `listing_entry`, a cached answer with the same ETag may be returned.
         A 403 raises UnknownFact, because S3 also gives it for a missing object if the role may not list the bucket.
         """
 
-    def put(self, key: str, body: bytes, match: str | None) -> str:
+    def put(self, key: str, body: bytes, if_match: str | None) -> str:
         """Write an object by compare-and-set, and return its new ETag.
 
         `if_match` is the ETag to replace, or None if no object may exist. Raises StaleState if the precondition failed (412),
         which the first attempt of the same write can also cause. Raises UnknownFact if the outcome is unknown.
         """
 
-    def list(self, prefix: str) -> tuple[Listed, ...]:
+    def list(self, prefix: str) -> tuple[ListingEntry, ...]:
         """Return all objects under the prefix."""
 
     def delete(self, key: str) -> None:
         """Delete an object. Its former versions stay. A missing object is no error."""
 
-    def secret(self, name: str) -> str | None:
+    def get_secret(self, name: str) -> str | None:
         """Return the decrypted value of an SSM parameter, or None if the parameter does not exist."""
 
     def create_secret(self, name: str, value: str) -> bool:
         """Create a SecureString parameter. Return False if the parameter exists already: it is never overwritten."""
 
 
-class HookWait(NamedTuple):
+class HookWaitPeriod(NamedTuple):
     """The period for which a lifecycle hook holds this instance, in seconds since 1970 by AWS's clock."""
 
-    began: float
-    ends: float  # AWS terminates the instance then, even if more time is requested
+    started_at: float
+    ends_at: float  # AWS terminates the instance then, even if more time is requested
 
 
-class GroupApi(Protocol):
+class AutoScalingApi(Protocol):
     """The calls to EC2, to the voters' Auto Scaling group, and to the observers' group if there is one."""
 
-    def describe(self, instance_ids: frozenset[str]) -> Group:
+    def describe_group(self, instance_ids: frozenset[str]) -> Group:
         """Return the group with the instances of both groups, the named instances, and this instance if EC2 lists it."""
 
-    def complete(self, hook: str, instance_id: str = "") -> bool:
+    def complete_hook(self, hook: str, instance_id: str = "") -> bool:
         """Complete a lifecycle hook with CONTINUE, by default for this instance. Return False if the hook was not waiting."""
 
-    def abandon(self, hook: str, instance_id: str = "") -> bool:
+    def abandon_hook(self, hook: str, instance_id: str = "") -> bool:
         """Complete a lifecycle hook with ABANDON, so that Auto Scaling gives the launch up and terminates the instance.
 
         The default instance and the result are those of `complete_hook`.
         """
 
-    def set_unhealthy(self) -> None:
+    def set_instance_unhealthy(self) -> None:
         """Ask Auto Scaling to replace this instance. Raises AccessDenied if the role lacks the permission."""
 
-    def heartbeat(self, hook: str) -> None:
+    def send_hook_heartbeat(self, hook: str) -> None:
         """Extend the timeout of the lifecycle hook."""
 
-    def wait(self, hook: str) -> HookWait | None:
+    def get_hook_wait_period(self, hook: str) -> HookWaitPeriod | None:
         """Return the period for which the lifecycle hook holds this instance, or None if the hook does not hold it."""
 
-    def activity(self) -> str:
+    def get_launch_failure_reason(self) -> str:
         """Return the newest reason for a missing instance in the group's activity log, or ""."""
 
 
-class Metadata(Protocol):
+class MetadataApi(Protocol):
     """The instance metadata service, version 2."""
 
-    def me(self) -> LocalNode: ...
+    def get_instance_identity(self) -> LocalNode: ...
 
-    def terminating(self) -> bool:
+    def is_terminating(self) -> bool:
         """Whether the group's target state for this instance is Terminated, or a state of a warm pool."""
 
 
 class BackupsApi(Protocol):
     """The backups and the stream, as far as a cycle needs them. A `source` is a backup's prefix and name."""
 
-    def traces(self) -> str:
+    def describe_existing_backups(self) -> str:
         """Describe in words what exists under this cluster's backup prefix. Return "" if nothing exists."""
 
-    def newest(self, cluster_id: str) -> BackupSummary | None:
+    def find_newest_restorable(self, cluster_id: str) -> BackupSummary | None:
         """Return the newest state of the cluster that the bucket can restore. Only `download_to_quarantine` verifies the data."""
 
-    def better_copy(self, cluster_id: str, zxid: int) -> str:
+    def suggest_copy_bucket_restore(self, cluster_id: str, zxid: int) -> str:
         """Return advice for a halt message on how to restore from the copy bucket.
 
         The advice is "" unless the copy bucket has data beyond `zxid` or cannot be read.
         """
 
-    def copy_ahead(self, cluster_id: str, zxid: int) -> BackupSummary | None:
+    def find_newer_in_copy_bucket(self, cluster_id: str, zxid: int) -> BackupSummary | None:
         """Return the newest state in the copy bucket, if a znode was changed there after `zxid`. Raises UnknownFact."""
 
-    def highest(self, cluster_id: str) -> tuple[int, int]:
+    def find_highest_generation_and_epoch(self, cluster_id: str) -> tuple[int, int]:
         """Return the highest generation and the highest epoch that the cluster may have used, by both buckets (0 for none)."""
 
-    def reaching(self, cluster_id: str, zxid: int) -> BackupSummary | None:
+    def find_restorable_ending_at(self, cluster_id: str, zxid: int) -> BackupSummary | None:
         """Return the state that ends with exactly this transaction, log tails included, or None if the bucket lacks a part."""
 
-    def begin(self, identity: ClusterIdentity, origin: GenerationOrigin, source: str) -> None:
+    def write_lineage(self, identity: ClusterIdentity, origin: GenerationOrigin, source: str) -> None:
         """Record in the bucket which data the generation begins from. `source` is the cluster record's field."""
 
-    def announce(self, record: ClusterRecord, now: float, tell: Callable[[str], None]) -> None:
+    def write_move_marker(self, record: ClusterRecord, now: float, log: Callable[[str], None]) -> None:
         """If the record's generation has another cluster's data, write a marker for whichever cluster does not continue the data.
 
         `now` is S3's time. Raises UnknownFact, and writes no marker, if it is unknown whether the other cluster runs. The call
         can be repeated.
         """
 
-    def send_rest(self, identity: ClusterIdentity, server_id: int, zxid: int) -> None:
+    def upload_log_tail(self, identity: ClusterIdentity, server_id: int, zxid: int) -> None:
         """Upload the part of the stopped server's log that the bucket lacks, up to `zxid`. Some entries may not be committed."""
 
-    def hand_over(self, report: Report) -> None:
+    def publish_shutdown_report(self, report: Report) -> None:
         """Write the shutdown report and the log tail to both buckets, for a cluster in another region."""
 
-    def moved(self, cluster_id: str) -> str:
+    def describe_move(self, cluster_id: str) -> str:
         """Describe in words where the cluster's data has moved. Return "" if this node has found no such marker in a bucket."""
 
-    def last(self, tell: Callable[[str], None], keep: Callable[[], None]) -> None:
+    def make_final_backup(self, log: Callable[[str], None], keep_alive: Callable[[], None]) -> None:
         """Back up this node's disk after its server has stopped for good, and call `keep_alive` meanwhile. Raises ZkbootError."""
 
-    def backup(self, source: str) -> BackupSummary:
+    def describe_backup(self, source: str) -> BackupSummary:
         """Return the facts about one backup. Raises DamagedData if the backup is missing or its manifest cannot be read."""
 
-    def unpack(
+    def download_to_quarantine(
         self,
         source: str,
         name: str,
         identity: ClusterIdentity,
         server_id: int,
-        tell: Callable[[str], None],
-        keep: Callable[[], None],
+        log: Callable[[str], None],
+        keep_alive: Callable[[], None],
     ) -> None:
         """Download and verify a backup, and store its data in this node's quarantine under `name`.
 
@@ -169,35 +177,35 @@ class BackupsApi(Protocol):
         """
 
 
-class Names:
+class DnsRecords:
     """The members' DNS records. This base class serves a cluster without DNS records."""
 
-    def keep(self, serving: dict[int, str], members: frozenset[int]) -> str:
+    def update_records(self, serving_addresses: dict[int, str], member_ids: frozenset[int]) -> str:
         """Point the records at these addresses, which are given by server id. `member_ids` has all members, serving or not.
 
         Return a suffix for the cycle's message if a record was changed, else "".
         """
         return ""
 
-    def lead_to(self, address: str) -> bool:
+    def resolves_to(self, address: str) -> bool:
         """Whether one of the records resolves to this address."""
         return False
 
 
-NO_NAMES = Names()
+NO_DNS_RECORDS = DnsRecords()
 
 
 class World(NamedTuple):
     """Everything outside the process that the loop reads or changes: one implementation of each protocol."""
 
-    store: Store
-    group: GroupApi
-    metadata: Metadata
+    store: StateStore
+    group: AutoScalingApi
+    metadata: MetadataApi
     server: ServerApi
     disk: DiskApi
     clock: Clock
     backups: BackupsApi
-    tls: Tls = PLAIN
-    names: Names = NO_NAMES
+    tls: TlsApi = NO_TLS
+    dns: DnsRecords = NO_DNS_RECORDS
     asked_to_leave: bool = False  # set by `zkboot leave`: this instance counts as terminating, whatever the metadata says
-    probes: Probes = NO_PROBES
+    diagnostics: JoinDiagnostics = NO_DIAGNOSTICS

@@ -47,13 +47,13 @@ class Member:
         return Server(self.number, self.address, role)
 
     def start(self, aside: bool = False) -> None:
-        self.disk.prepare_start(zoo_cfg.compute_super_digest(PASSWORD), aside)
+        self.disk.write_server_config(zoo_cfg.compute_super_digest(PASSWORD), aside)
         self.server.start()
 
     def create(self, identity: ClusterIdentity = IDENTITY) -> None:
         """Create a cluster with this machine as the seed, and wait until it leads."""
-        self.disk.build_empty(identity, self.number, Configuration(0, (self.line(),)), 0)
-        self.disk.fence()
+        self.disk.build_empty_seed(identity, self.number, Configuration(0, (self.line(),)), 0)
+        self.disk.mark_commit_point_passed()
         self.start()
         self.wait_for(Mode.LEADER)
 
@@ -65,7 +65,7 @@ class Member:
 
     def join(self, through: "Member", role: Role = Role.PARTICIPANT, leaving: tuple[int, ...] = ()) -> Configuration:
         """Follow the leader, then join the configuration through that server."""
-        now = through.server.view(through.address).configuration
+        now = through.server.read_configuration_and_identity(through.address).configuration
         self.follow(now)
         return through.server.reconfigure(through.address, PASSWORD, Reconfiguration((self.line(role),), leaving, now.version))
 
@@ -73,7 +73,7 @@ class Member:
         return self.wait(f"server {self.number} to be {' or '.join(modes)}", lambda: m if (m := self.mode()) in modes else None)
 
     def mode(self) -> Mode:
-        return self.server.process().mode
+        return self.server.inspect_process().mode
 
     def wait(self, what: str, ask: Callable[[], T | None]) -> T:
         return wait_for(what, ask)
@@ -122,7 +122,7 @@ class Machine(Member):
         """Kill the server with KILL, as a power cut does."""
         pid = int((self.root / "run/zookeeper.pid").read_text().split()[0])
         os.kill(pid, 9)
-        wait_for(f"process {pid} to end", lambda: not self.server.process().running)
+        wait_for(f"process {pid} to end", lambda: not self.server.inspect_process().running)
 
     def wait(self, what: str, ask: Callable[[], T | None]) -> T:
         try:
@@ -148,7 +148,7 @@ def machines(root: Path, count: int, **settings: object) -> Iterator[list[Machin
             yield made
     finally:
         for machine in made:
-            if machine.server.process().running:
+            if machine.server.inspect_process().running:
                 machine.kill()
 
 

@@ -1,7 +1,7 @@
 """An ensemble in which an observer is about to replace a terminated voter."""
 
 from zkboot.cli.status import Figures
-from zkboot.loop.turn import Turn
+from zkboot.loop.cycle import CycleResult
 from zkboot.model import (
     Action,
     Claim,
@@ -55,5 +55,5 @@ SERVING = Observation(
 )
 CHANGE = Reconfiguration((Server(4, "10.0.0.4"),), (2,), CONFIGURATION.version)
 REASON = "server 4 takes the place of server 2 (i-2 is terminated)"
-TURN = Turn(SERVING, Decision(6, Action.RECONFIGURE, REASON, CHANGE), REASON)
+TURN = CycleResult(SERVING, Decision(6, Action.RECONFIGURE, REASON, CHANGE), REASON)
 FIGURES = {1: Figures("3.9.7", 0, 12, 400_000.0), 3: Figures("3.9.7", 2, 60, 90.0, refused=17), 4: Figures("3.9.7", None, 0, 3.0)}

@@ -14,7 +14,7 @@ from zkboot.backup.backup_location import BackupLocation
 from zkboot.backup.manifest import MANIFEST_SUFFIX, TARBALL_SUFFIX, VERIFIED_SUFFIX, Manifest
 from zkboot.backup.repository import BackupRepository
 from zkboot.backup.store import ObjectListing, Upload
-from zkboot.errors import Damaged
+from zkboot.errors import DamagedData
 from zkboot.model import ClusterIdentity
 from zkboot.restore.node_backups import NodeBackups
 from zkboot.settings.keys import Settings
@@ -54,7 +54,7 @@ class Bucket:
 
     def read(self, key: str) -> Iterator[bytes]:
         if key not in self.objects:
-            raise Damaged(f"{key} does not exist")
+            raise DamagedData(f"{key} does not exist")
         yield self.objects[key]
 
     def upload(self, key: str, size: int) -> Upload:

@@ -87,7 +87,7 @@ def test_a_region_is_lost_and_its_cluster_goes_on_in_another(region: Region) -> 
     there.wait_serving(3, LONG)
     created_once(there, before["generation"] + 1)
     assert record(there)["cluster_id"] != before["cluster_id"] and record(there)["scope"]["region"] == THERE
-    assert record(there)["zk_epoch"] > first_record.LEAP * EPOCHS_PER_GENERATION
+    assert record(there)["zk_epoch"] > first_record.MAX_UNSEEN_GENERATIONS * EPOCHS_PER_GENERATION
     assert held <= written(there)
     goes_on_being_backed_up(there, name)
     assert region.gateway.refused == []

@@ -11,7 +11,7 @@ from tests.lab import faults
 from tests.lab.aws import BUCKET, Node, in_pages_of, node
 from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET, Call
 from zkboot.aws.backups import PART, S3Backups
-from zkboot.errors import Damaged, Stale, UnknownFact
+from zkboot.errors import DamagedData, StaleState, UnknownFact
 from zkboot.settings.keys import Backup
 
 PREFIX = "backups/zk/"
@@ -62,7 +62,7 @@ def test_nothing_at_all_is_an_object_too(found: Node) -> None:
 def test_what_is_not_there(found: Node) -> None:
     store = backups(found)
     assert store.get(f"{PREFIX}none") is None
-    with pytest.raises(Damaged, match=f"s3://{BUCKET}/{PREFIX}none does not exist, although its manifest does"):
+    with pytest.raises(DamagedData, match=f"s3://{BUCKET}/{PREFIX}none does not exist, although its manifest does"):
         b"".join(store.read(f"{PREFIX}none"))
 
 
@@ -85,7 +85,7 @@ def test_an_upload_that_another_has_aborted(found: Node) -> None:
     store = backups(found)
     upload = store.upload(KEY, 1)
     assert store.abort_unfinished(KEY) == 1 and unfinished(found) == 0
-    with found.fault(no_such_upload, "s3:PutObject"), pytest.raises(Stale, match="was aborted by another node"):
+    with found.fault(no_such_upload, "s3:PutObject"), pytest.raises(StaleState, match="was aborted by another node"):
         upload.send(bytes(PART))
         upload.complete()
     upload.abort()  # a second abort is no error

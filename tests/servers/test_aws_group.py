@@ -43,7 +43,7 @@ def impatient(monkeypatch: pytest.MonkeyPatch, found: Node) -> AutoScaling:
 
 
 def test_the_metadata_tell_who_this_node_is(found: Node) -> None:
-    me = found.metadata.me()
+    me = found.metadata.get_instance_identity()
     described = found.region.client("ec2").describe_instances(InstanceIds=[found.machine.instance_id])
     vpc = described["Reservations"][0]["Instances"][0]["VpcId"]
     assert me == (found.machine.instance_id, found.machine.address, found.machine.zone, (ACCOUNT, REGION, vpc, "zk"))
@@ -51,7 +51,7 @@ def test_the_metadata_tell_who_this_node_is(found: Node) -> None:
 
 def test_the_group_of_the_settings_wins_over_the_tag(found: Node) -> None:
     other = node_of(found.region, found.group, found.machine, {"region": REGION, "group": "another"})
-    assert other.metadata.me().scope.group == "another"
+    assert other.metadata.get_instance_identity().scope.group == "another"
 
 
 def without_tags(found: Node, machine_id: str, monkeypatch: pytest.MonkeyPatch) -> Imds:
@@ -65,23 +65,23 @@ def without_tags(found: Node, machine_id: str, monkeypatch: pytest.MonkeyPatch) 
 def test_without_tags_the_group_api_is_asked(found: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     metadata = without_tags(found, found.machine.instance_id, monkeypatch)
     assert metadata.tag("aws:autoscaling:groupName") is None
-    assert metadata.me() == found.metadata.me()
+    assert metadata.get_instance_identity() == found.metadata.get_instance_identity()
 
 
 def test_without_tags_and_group_api_the_group_is_unknown(found: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     without_tags(found, found.machine.instance_id, monkeypatch)
     with pytest.raises(UnknownFact, match=r"allow tags in its metadata, or set aws\.group"):
-        Imds(found.settings.aws.metadata_endpoint).me()
+        Imds(found.settings.aws.metadata_endpoint).get_instance_identity()
     found.fault(faults.deny, "autoscaling:DescribeAutoScalingInstances")
     with pytest.raises(UnknownFact, match="needs the permission autoscaling:DescribeAutoScalingInstances"):
-        node_metadata(found.settings).me()
+        node_metadata(found.settings).get_instance_identity()
 
 
 # --- describe
 
 
 def test_the_group_and_its_instances(found: Node) -> None:
-    group = found.autoscaling.describe(frozenset())
+    group = found.autoscaling.describe_group(frozenset())
     assert group.desired == 4
     assert group.lists_me
     machines = found.group.living
@@ -97,12 +97,12 @@ def test_the_group_and_its_instances(found: Node) -> None:
 
 def test_one_call_to_ec2_names_all(found: Node) -> None:
     before = found.calls("ec2:DescribeInstances")
-    found.autoscaling.describe(frozenset({"i-0123456789abcdef0", found.machine.instance_id}))
+    found.autoscaling.describe_group(frozenset({"i-0123456789abcdef0", found.machine.instance_id}))
     assert found.calls("ec2:DescribeInstances") - before == 1
 
 
 def test_instances_that_ec2_does_not_know_are_missing(found: Node) -> None:
-    group = found.autoscaling.describe(frozenset({"i-0123456789abcdef0"}))
+    group = found.autoscaling.describe_group(frozenset({"i-0123456789abcdef0"}))
     assert "i-0123456789abcdef0" not in group.instances
     assert group.instances.keys() == {machine.instance_id for machine in found.group.living}
 
@@ -112,8 +112,8 @@ def test_an_instance_outside_the_group_is_told_where_asked_for(found: Node) -> N
     own = ec2.describe_instances(InstanceIds=[found.machine.instance_id])["Reservations"][0]["Instances"][0]
     launched = ec2.run_instances(ImageId=own["ImageId"], SubnetId=own["SubnetId"], MinCount=2, MaxCount=2)["Instances"]
     outside = {instance["InstanceId"]: instance for instance in launched}
-    assert not outside.keys() & found.autoscaling.describe(frozenset()).instances.keys()
-    group = found.autoscaling.describe(frozenset(outside))  # two instances of the same reservation
+    assert not outside.keys() & found.autoscaling.describe_group(frozenset()).instances.keys()
+    group = found.autoscaling.describe_group(frozenset(outside))  # two instances of the same reservation
     for instance_id, instance in outside.items():
         told = group.instances[instance_id]
         assert (told.address, told.lifecycle, told.state) == (instance["PrivateIpAddress"], "", "running")
@@ -121,25 +121,25 @@ def test_an_instance_outside_the_group_is_told_where_asked_for(found: Node) -> N
 
 def test_a_terminated_instance_is_told_as_long_as_ec2_lists_it(found: Node) -> None:
     machine = found.group.living[-1]
-    found.autoscaling.complete("zkboot-launch", machine.instance_id)
+    found.autoscaling.complete_hook("zkboot-launch", machine.instance_id)
     found.region.wait_until(lambda: found.region.lifecycle(machine) == "InService", "the group checks its health")
     found.region.terminate(machine)
     found.region.wait_until(lambda: found.region.lifecycle(machine) == "Terminating:Wait", "its termination hook waits")
-    told = found.autoscaling.describe(frozenset()).instances[machine.instance_id]
+    told = found.autoscaling.describe_group(frozenset()).instances[machine.instance_id]
     assert (told.state, told.lifecycle, told.address) == ("terminated", "Terminating:Wait", "")
     found.region.autoscaling.complete("zk", "zkboot-terminate", machine.instance_id, "CONTINUE")
     found.region.wait_until(lambda: found.region.lifecycle(machine) == "", "the group has replaced it")
-    assert machine.instance_id not in found.autoscaling.describe(frozenset()).instances
-    told = found.autoscaling.describe(frozenset({machine.instance_id})).instances[machine.instance_id]
+    assert machine.instance_id not in found.autoscaling.describe_group(frozenset()).instances
+    told = found.autoscaling.describe_group(frozenset({machine.instance_id})).instances[machine.instance_id]
     assert (told.state, told.lifecycle) == ("terminated", "")
 
 
 def test_instances_of_every_page(found: Node, impatient: AutoScaling) -> None:
     in_pages_of(impatient._clients.client("ec2"), "DescribeInstances", "MaxResults", 1)
     before = found.calls("ec2:DescribeInstances")
-    group = impatient.describe(frozenset())
+    group = impatient.describe_group(frozenset())
     assert found.calls("ec2:DescribeInstances") - before >= 4
-    assert group._replace(date=0) == found.autoscaling.describe(frozenset())._replace(date=0)
+    assert group._replace(date=0) == found.autoscaling.describe_group(frozenset())._replace(date=0)
 
 
 def test_what_the_group_has_and_ec2_does_not_know_yet_is_pending(found: Node) -> None:
@@ -172,7 +172,7 @@ def described_without(found: Node, instance_id: str) -> Group:
         return Answer(answer.status, headers, ElementTree.tostring(document))
 
     with found.fault(hide, "ec2:DescribeInstances"):
-        return found.autoscaling.describe(frozenset())
+        return found.autoscaling.describe_group(frozenset())
 
 
 def test_a_disrupted_zone_leaves_the_instances_of_the_others_known(found: Node) -> None:
@@ -182,9 +182,9 @@ def test_a_disrupted_zone_leaves_the_instances_of_the_others_known(found: Node) 
     are gone.
     """
     lost = next(machine for machine in found.group.living if machine.zone != found.machine.zone)
-    before, gone = found.autoscaling.describe(frozenset()), "i-0123456789abcdef0"
+    before, gone = found.autoscaling.describe_group(frozenset()), "i-0123456789abcdef0"
     with found.fault(faults.disruption({lost.instance_id}), "ec2:DescribeInstances"):
-        group = found.autoscaling.describe(frozenset({gone}))
+        group = found.autoscaling.describe_group(frozenset({gone}))
     there = before.instances[lost.instance_id]
     unknown = {lost.instance_id: there._replace(address="", state="unknown"), gone: Instance(gone, "", "", "unknown", "")}
     assert group.instances == {**before.instances, **unknown}
@@ -194,13 +194,13 @@ def test_a_disrupted_zone_leaves_the_instances_of_the_others_known(found: Node) 
 def test_in_the_disrupted_zone_itself_the_group_is_unknown(found: Node) -> None:
     found.fault(faults.disruption({found.machine.instance_id}), "ec2:DescribeInstances")
     with pytest.raises(UnknownFact, match=r"ec2:DescribeInstances on .*this is an error of AWS"):
-        found.autoscaling.describe(frozenset())
+        found.autoscaling.describe_group(frozenset())
 
 
 def test_a_group_that_does_not_exist_is_unknown(found: Node) -> None:
     other = node_of(found.region, found.group, found.machine, {"region": REGION, "group": "another"})
     with pytest.raises(UnknownFact, match=r"no Auto Scaling group another in eu-west-1: correct aws\.group or aws\.region"):
-        other.autoscaling.describe(frozenset())
+        other.autoscaling.describe_group(frozenset())
 
 
 # --- hooks and activities
@@ -210,47 +210,47 @@ def test_a_hook_is_kept_waiting_and_completed(found: Node) -> None:
     controller = found.region.autoscaling
     machine = found.group.living[2]
     mine = node_of(found.region, found.group, machine, {"region": REGION})
-    mine.autoscaling.heartbeat("zkboot-launch")
+    mine.autoscaling.send_hook_heartbeat("zkboot-launch")
     assert controller.remaining(machine.instance_id, "zkboot-launch") > 0
-    mine.autoscaling.complete("zkboot-launch")
+    mine.autoscaling.complete_hook("zkboot-launch")
     found.region.wait_until(lambda: found.region.lifecycle(machine) == "InService", "the instance is in service")
-    assert found.autoscaling.describe(frozenset()).instances[machine.instance_id].lifecycle == "InService"
+    assert found.autoscaling.describe_group(frozenset()).instances[machine.instance_id].lifecycle == "InService"
 
 
 def test_what_the_group_has_in_service_and_ec2_does_not_know_is_missing(found: Node) -> None:
     """If health checks are suspended, the group keeps a terminated instance for longer than EC2 remembers it."""
     machine = found.group.living[3]
-    node_of(found.region, found.group, machine, {"region": REGION}).autoscaling.complete("zkboot-launch")
+    node_of(found.region, found.group, machine, {"region": REGION}).autoscaling.complete_hook("zkboot-launch")
     found.region.wait_until(lambda: found.region.lifecycle(machine) == "InService", "the instance is in service")
     assert machine.instance_id not in described_without(found, machine.instance_id).instances
 
 
 def test_how_long_a_hook_keeps_this_instance(found: Node) -> None:
     """AWS's rule: the group's hooks have a timeout of one hour, and 100 such timeouts are more than 48 hours."""
-    wait = found.autoscaling.wait("zkboot-launch")
-    assert wait is not None and wait.ends - wait.began == 172_800
-    assert wait.began <= found.autoscaling.describe(frozenset()).date + 1
-    assert found.autoscaling.wait("zkboot-terminate") is None, "it is not being terminated"
-    assert found.autoscaling.wait("another") is None
+    wait = found.autoscaling.get_hook_wait_period("zkboot-launch")
+    assert wait is not None and wait.ends_at - wait.started_at == 172_800
+    assert wait.started_at <= found.autoscaling.describe_group(frozenset()).date + 1
+    assert found.autoscaling.get_hook_wait_period("zkboot-terminate") is None, "it is not being terminated"
+    assert found.autoscaling.get_hook_wait_period("another") is None
 
 
 def test_no_hook_waiting_is_no_error(found: Node) -> None:
-    found.autoscaling.complete("zkboot-terminate")
-    found.autoscaling.heartbeat("zkboot-terminate")
+    found.autoscaling.complete_hook("zkboot-terminate")
+    found.autoscaling.send_hook_heartbeat("zkboot-terminate")
 
 
 def test_any_other_refusal_of_a_hook_is_unknown(found: Node) -> None:
     other = node_of(found.region, found.group, found.machine, {"region": REGION, "group": "another"})
     with pytest.raises(UnknownFact, match=r"autoscaling:CompleteLifecycleAction on the hook zkboot-launch of another: "):
-        other.autoscaling.complete("zkboot-launch")
+        other.autoscaling.complete_hook("zkboot-launch")
 
 
 def test_the_newest_reason_for_a_missing_instance(found: Node) -> None:
-    assert found.autoscaling.activity() == ""
+    assert found.autoscaling.get_launch_failure_reason() == ""
     found.region.no_capacity("a", "b", "c")
     found.group.scale(5)
     try:
-        said = found.region.wait_until(found.autoscaling.activity, "a launch has failed")
+        said = found.region.wait_until(found.autoscaling.get_launch_failure_reason, "a launch has failed")
         assert "do not have sufficient" in said
     finally:
         found.group.scale(4)
@@ -260,12 +260,12 @@ def test_the_newest_reason_for_a_missing_instance(found: Node) -> None:
 # --- unknown facts
 
 CALLS = {
-    "autoscaling:DescribeAutoScalingGroups": lambda group: group.describe(frozenset()),
-    "ec2:DescribeInstances": lambda group: group.describe(frozenset()),
-    "autoscaling:DescribeScalingActivities": lambda group: group.activity(),
-    "autoscaling:DescribeLifecycleHooks": lambda group: group.wait("zkboot-launch"),
-    "autoscaling:CompleteLifecycleAction": lambda group: group.complete("zkboot-terminate"),
-    "autoscaling:RecordLifecycleActionHeartbeat": lambda group: group.heartbeat("zkboot-terminate"),
+    "autoscaling:DescribeAutoScalingGroups": lambda group: group.describe_group(frozenset()),
+    "ec2:DescribeInstances": lambda group: group.describe_group(frozenset()),
+    "autoscaling:DescribeScalingActivities": lambda group: group.get_launch_failure_reason(),
+    "autoscaling:DescribeLifecycleHooks": lambda group: group.get_hook_wait_period("zkboot-launch"),
+    "autoscaling:CompleteLifecycleAction": lambda group: group.complete_hook("zkboot-terminate"),
+    "autoscaling:RecordLifecycleActionHeartbeat": lambda group: group.send_hook_heartbeat("zkboot-terminate"),
 }
 READING = ("autoscaling:DescribeAutoScalingGroups", "ec2:DescribeInstances", "autoscaling:DescribeScalingActivities")
 
@@ -308,7 +308,7 @@ def test_no_request_names_more_instances_than_ec2_takes(found: Node) -> None:
     events = found.client("ec2").meta.events
     events.register("provide-client-params.ec2.DescribeInstances", note)
     strangers = {f"i-{number:017x}" for number in range(450)}
-    group = found.autoscaling.describe(frozenset(strangers))
+    group = found.autoscaling.describe_group(frozenset(strangers))
     events.unregister("provide-client-params.ec2.DescribeInstances", note)
     me = found.machine.instance_id
     assert all(len(names) <= 200 and me in names for names in asked) and len(asked) == 3
@@ -317,7 +317,7 @@ def test_no_request_names_more_instances_than_ec2_takes(found: Node) -> None:
 
 
 def test_the_group_knows_how_many_zones_its_subnets_span(found: Node) -> None:
-    assert found.autoscaling.describe(frozenset()).zone_count == 3
+    assert found.autoscaling.describe_group(frozenset()).zone_count == 3
 
 
 def test_an_observer_ends_the_launch_of_a_voter(found: Node) -> None:
@@ -327,5 +327,5 @@ def test_an_observer_ends_the_launch_of_a_voter(found: Node) -> None:
     (machine,) = region.wait_until(lambda: far.living, "the observer is launched")
     observer = node_of(region, far, machine, {"region": REGION, "group": "zk"}).autoscaling
     voter = next(one for one in found.group.living if region.lifecycle(one) == "Pending:Wait")
-    assert observer.describe(frozenset()).observers == {machine.instance_id}
-    assert observer.abandon("zkboot-launch", voter.instance_id) and observer.complete("zkboot-launch")
+    assert observer.describe_group(frozenset()).observers == {machine.instance_id}
+    assert observer.abandon_hook("zkboot-launch", voter.instance_id) and observer.complete_hook("zkboot-launch")

@@ -62,7 +62,7 @@ def with_(service: Service, path: str, text: str) -> None:
 
 
 def test_who_this_node_is(service: Service) -> None:
-    assert Imds(service.url).me() == LocalNode(
+    assert Imds(service.url).get_instance_identity() == LocalNode(
         "i-1", "10.0.0.4", "eu-west-1a", ClusterScope("123456789012", "eu-west-1", "vpc-1", "zk")
     )
     assert Imds(service.url).region() == "eu-west-1"
@@ -70,18 +70,20 @@ def test_who_this_node_is(service: Service) -> None:
 
 def test_who_this_node_is_stays_known(service: Service) -> None:
     metadata = Imds(service.url)
-    me = metadata.me()
+    me = metadata.get_instance_identity()
     service.down = True
-    assert metadata.me() == me
+    assert metadata.get_instance_identity() == me
 
 
 def test_the_group_is_the_settings_else_the_tags_else_asked_for(service: Service) -> None:
-    assert Imds(service.url, "set", lambda instance_id: "found").me().scope.group == "set"
-    assert Imds(service.url, "", lambda instance_id: "found").me().scope.group == "zk"
+    assert Imds(service.url, "set", lambda instance_id: "found").get_instance_identity().scope.group == "set"
+    assert Imds(service.url, "", lambda instance_id: "found").get_instance_identity().scope.group == "zk"
     without(service, GROUP)
-    assert Imds(service.url, "", lambda instance_id: f"found of {instance_id}").me().scope.group == "found of i-1"
+    assert (
+        Imds(service.url, "", lambda instance_id: f"found of {instance_id}").get_instance_identity().scope.group == "found of i-1"
+    )
     with pytest.raises(UnknownFact, match=r"the Auto Scaling group of i-1 is not known: .*aws\.group"):
-        Imds(service.url).me()
+        Imds(service.url).get_instance_identity()
 
 
 @pytest.mark.parametrize(
@@ -99,12 +101,12 @@ def test_the_group_is_the_settings_else_the_tags_else_asked_for(service: Service
 )
 def test_who_is_taken(service: Service, state: str, terminating: bool) -> None:
     with_(service, STATE, state)
-    assert Imds(service.url).terminating() is terminating
+    assert Imds(service.url).is_terminating() is terminating
 
 
 def test_outside_a_group_nobody_is_taken(service: Service) -> None:
     without(service, STATE)
-    assert Imds(service.url).terminating() is False
+    assert Imds(service.url).is_terminating() is False
 
 
 def test_tags(service: Service) -> None:
@@ -116,15 +118,15 @@ def test_tags(service: Service) -> None:
 def test_one_token_serves_a_process(service: Service) -> None:
     metadata = Imds(service.url)
     for _ in range(3):
-        metadata.terminating()
+        metadata.is_terminating()
     assert service.calls == {"/latest/api/token": 1, STATE: 3}
 
 
 def test_a_token_that_is_no_longer_taken_is_replaced(service: Service) -> None:
     metadata = Imds(service.url)
-    metadata.terminating()
+    metadata.is_terminating()
     service.tokens.clear()
-    assert metadata.terminating() is False
+    assert metadata.is_terminating() is False
     assert service.calls["/latest/api/token"] == 2
 
 
@@ -132,13 +134,13 @@ def test_a_service_that_takes_no_token_is_unknown(service: Service) -> None:
     metadata = Imds(service.url)
     service.tokens = type("Forgetful", (dict,), {"__setitem__": lambda *_: None})()
     with pytest.raises(UnknownFact, match="answered with status 401"):
-        metadata.terminating()
+        metadata.is_terminating()
 
 
 def test_a_service_that_is_down_is_unknown(service: Service) -> None:
     service.down = True
     with pytest.raises(UnknownFact, match=r"gave no answer: .*aws\.metadata_endpoint must be its address"):
-        Imds(service.url).terminating()
+        Imds(service.url).is_terminating()
 
 
 @pytest.mark.parametrize("field", imds.IDENTITY)
@@ -146,7 +148,7 @@ def test_a_service_that_is_down_is_unknown(service: Service) -> None:
 def test_an_identity_document_is_checked(service: Service, field: str, bad: object) -> None:
     with_(service, IDENTITY, json.dumps({**DOCUMENT, field: bad}))
     with pytest.raises(UnknownFact, match="is not an identity document"):
-        Imds(service.url).me()
+        Imds(service.url).get_instance_identity()
 
 
 @pytest.mark.parametrize("text", ["", "<html>", "[]", "{}"])
@@ -162,7 +164,7 @@ def test_what_is_no_identity_document_is_unknown(service: Service, text: str) ->
 def test_what_every_instance_has_is_never_absent(service: Service, path: str) -> None:
     without(service, path)
     with pytest.raises(UnknownFact, match="holds nothing"):
-        Imds(service.url).me()
+        Imds(service.url).get_instance_identity()
 
 
 # --- wrong answers
@@ -228,7 +230,7 @@ def test_a_wrong_answer_is_unknown(answer: bytes, says: str) -> None:
         service = Wrong(answers)
         try:
             with pytest.raises(UnknownFact, match=says):
-                Imds(service.url).terminating()
+                Imds(service.url).is_terminating()
         finally:
             service.close()
 
@@ -240,7 +242,7 @@ def test_version_1_is_never_asked() -> None:
     )
     try:
         with pytest.raises(UnknownFact, match="gave no token: status 404"):
-            Imds(service.url).terminating()
+            Imds(service.url).is_terminating()
     finally:
         service.close()
 
@@ -251,7 +253,7 @@ def test_a_service_that_falls_silent_is_unknown(monkeypatch: pytest.MonkeyPatch,
     service = Wrong([beginning], silent=True)
     try:
         with pytest.raises(UnknownFact, match="timed out"):
-            Imds(service.url).terminating()
+            Imds(service.url).is_terminating()
     finally:
         service.close()
 

@@ -33,20 +33,20 @@ def test_the_names_follow_the_members_and_others_names_stay() -> None:
             return {name: addresses for name, addresses in told.items() if name not in {*others, "orders.internal"}}
 
         with pytest.raises(UnknownFact, match="route53:ListResourceRecordSets"):
-            names.keep({1: "10.0.1.4"}, frozenset({1}))
+            names.update_records({1: "10.0.1.4"}, frozenset({1}))
         words = {"partition": PARTITION, "zone": zone, "name": NAME, "each": "zk-*.orders.internal"}
         policy = Template(NAMES_POLICY.read_text()).substitute(words)
         iam_backends[ACCOUNT][PARTITION].put_role_policy(f"zkboot-{found.group.plan.key}", "names", policy)
 
         first = {1: "10.0.1.4", 2: "10.0.2.4", 12: "10.0.3.4"}
-        assert names.keep(first, frozenset(first)) == f"; {NAME} now leads to 10.0.1.4, 10.0.2.4, 10.0.3.4"
+        assert names.update_records(first, frozenset(first)) == f"; {NAME} now leads to 10.0.1.4, 10.0.2.4, 10.0.3.4"
         each = {f"zk-{name}.orders.internal": {first[one]} for name, one in (*enumerate([1, 2, 12] * 2, 1), (12, 12))}
         assert listed() == {NAME: set(first.values()), **each}
-        assert (names.keep(first, frozenset(first)), names.keep({}, frozenset(first))) == ("", "")
+        assert (names.update_records(first, frozenset(first)), names.update_records({}, frozenset(first))) == ("", "")
         assert found.calls(CHANGE) == 1, "nothing has changed, so nothing is written"
 
         later = {2: "10.0.2.4", 3: "10.0.1.5"}
-        names.keep(later, frozenset(later))
+        names.update_records(later, frozenset(later))
         assert listed().keys() == {NAME, *each} - {"zk-12.orders.internal"}
         assert set().union(*listed().values()) == set(later.values())
         assert len(admin.list_resource_record_sets(HostedZoneId=zone)["ResourceRecordSets"]) >= len(others) + 3

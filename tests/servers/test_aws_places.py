@@ -16,7 +16,7 @@ from zkboot.aws.backups import S3Backups
 from zkboot.backup.backup_location import BackupLocation, parse_location
 from zkboot.backup.restore_source import RestoreSource, parse_restore_source
 from zkboot.backup.store import ReadOnlyStore
-from zkboot.errors import Damaged, Denied, UsageError, ZkbootError
+from zkboot.errors import AccessDenied, DamagedData, UsageError, ZkbootError
 from zkboot.restore import leftover_backups
 from zkboot.settings.keys import Backup, Settings
 
@@ -57,7 +57,7 @@ def test_the_bucket_as_it_was(found: Node) -> None:
     assert {prefix + name for name in ("changed", "deleted", "kept")} <= as_of.list(prefix).objects.keys()
     assert f"{prefix}added" not in as_of.list(prefix).objects
     assert as_of.get(f"{prefix}deleted before") != b"wrong"
-    with pytest.raises(Damaged, match="added did not exist at"):
+    with pytest.raises(DamagedData, match="added did not exist at"):
         b"".join(as_of.read(f"{prefix}added"))
     with pytest.raises(UsageError, match="is in the future"):
         places.BucketAsOf(settings, then + 3600).list(prefix)
@@ -71,7 +71,7 @@ def test_an_object_that_is_too_large_is_damaged(found: Node, monkeypatch: pytest
     found.region.wait_until(lambda: store.list(key).listed_at > written, "S3's clock has gone on")
     monkeypatch.setattr("zkboot.aws.backups.LARGEST_JSON", 100)
     for reader in (store, places.BucketAsOf(settings, int(written) + 1)):
-        with pytest.raises(Damaged, match="may have at most"):
+        with pytest.raises(DamagedData, match="may have at most"):
             reader.get(key)
 
 
@@ -99,7 +99,7 @@ def test_hidden_backups_and_copies_are_traces(found: Node) -> None:
     assert leftover_backups.describe_leftover_backups(places.buckets(settings), settings).startswith(
         f"a deleted backup under s3://{BUCKET}/backups/zk/traces/ ("
     )
-    with found.region.deny("s3:ListBucketVersions"), pytest.raises(Denied):
+    with found.region.deny("s3:ListBucketVersions"), pytest.raises(AccessDenied):
         leftover_backups.describe_leftover_backups(places.buckets(settings), settings)
 
 
@@ -115,7 +115,7 @@ def test_a_bucket_of_that_name_in_another_account_gets_nothing(found: Node) -> N
     vault.grant(
         found.region, ROLE, [*vault.copying(), everything, *vault.statements("policies/owner", bucket=name, owner=ACCOUNT)]
     )
-    with pytest.raises(Denied):
+    with pytest.raises(AccessDenied):
         store.put("a", b"")
 
 

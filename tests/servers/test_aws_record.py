@@ -13,9 +13,9 @@ from tests.lab import faults
 from tests.lab.aws import BUCKET, Node, in_pages_of, node
 from tests.lab.faults import Answer, Dropped, Fault
 from tests.lab.iam import Call
-from zkboot.errors import NewerSchema, Stale, UnknownFact
+from zkboot.errors import NewerSchema, StaleState, UnknownFact
 from zkboot.model import Claim, ClusterRecord, ClusterScope, GenerationState, Report, ReportedState
-from zkboot.record import documents
+from zkboot.record import json_format
 from zkboot.record import store as records
 
 NEW = ClusterRecord(
@@ -55,7 +55,7 @@ def found(shared: Node) -> Iterator[Node]:
 
 
 def stored(found: Node) -> ClusterRecord:
-    read = records.read(found.store, CLUSTER)
+    read = records.read_record(found.store, CLUSTER)
     assert read is not None
     return read[0]
 
@@ -68,7 +68,7 @@ def race(run: Callable[[int], object]) -> list[object]:
         start.wait(120)
         try:
             return run(number)
-        except (Stale, UnknownFact) as error:
+        except (StaleState, UnknownFact) as error:
             return error
 
     with ThreadPoolExecutor(RACERS) as racers:
@@ -90,26 +90,26 @@ def then_by_another(write: Callable[[], object]) -> faults.Effect:
 
 
 def test_a_record_is_created_and_replaced(found: Node) -> None:
-    assert records.read(found.store, CLUSTER) is None
-    first, etag = records.create(found.store, CLUSTER, NEW)
+    assert records.read_record(found.store, CLUSTER) is None
+    first, etag = records.create_record(found.store, CLUSTER, NEW)
     assert (first.revision, stored(found)) == (1, first)
-    second, _ = records.replace(found.store, CLUSTER, first._replace(started=True), etag)
+    second, _ = records.replace_record(found.store, CLUSTER, first._replace(started=True), etag)
     assert (second.revision, second.started, stored(found)) == (2, True, second)
     assert first.nonce != second.nonce
 
 
 def test_of_twenty_who_create_one_does(found: Node) -> None:
-    results = race(lambda number: records.create(found.store, CLUSTER, NEW._replace(seed=f"i-{number}"))[0])
+    results = race(lambda number: records.create_record(found.store, CLUSTER, NEW._replace(seed=f"i-{number}"))[0])
     winners = [result for result in results if isinstance(result, ClusterRecord)]
     assert winners == [stored(found)]
-    assert sum(isinstance(result, Stale) for result in results) == RACERS - 1
+    assert sum(isinstance(result, StaleState) for result in results) == RACERS - 1
 
 
 def test_of_twenty_who_replace_one_does(found: Node) -> None:
-    first, etag = records.create(found.store, CLUSTER, NEW)
-    results = race(lambda number: records.replace(found.store, CLUSTER, first._replace(seed=f"i-{number}"), etag)[0])
+    first, etag = records.create_record(found.store, CLUSTER, NEW)
+    results = race(lambda number: records.replace_record(found.store, CLUSTER, first._replace(seed=f"i-{number}"), etag)[0])
     assert [result for result in results if isinstance(result, ClusterRecord)] == [stored(found)]
-    assert sum(isinstance(result, Stale) for result in results) == RACERS - 1
+    assert sum(isinstance(result, StaleState) for result in results) == RACERS - 1
 
 
 def test_one_of_twenty_wins_and_knows_it_though_answers_are_lost(found: Node) -> None:
@@ -120,7 +120,7 @@ def test_one_of_twenty_wins_and_knows_it_though_answers_are_lost(found: Node) ->
     count = iter(range(10_000))
     fault = Fault(faults.lose_answer, (), "s3:PutObject", only=lambda environ: next(count) % 3 == 0)
     found.region.gateway.add(fault)
-    results = race(lambda number: records.create(found.store, CLUSTER, NEW._replace(seed=f"i-{number}"))[0])
+    results = race(lambda number: records.create_record(found.store, CLUSTER, NEW._replace(seed=f"i-{number}"))[0])
     fault.end()
     assert fault.met > 0
     assert [result for result in results if isinstance(result, ClusterRecord)] == [stored(found)]
@@ -128,14 +128,14 @@ def test_one_of_twenty_wins_and_knows_it_though_answers_are_lost(found: Node) ->
 
 def test_twenty_who_claim_until_they_succeed_all_do_once(found: Node) -> None:
     """At the end, the record has every claim, and one revision for each. Stale means that nothing was changed."""
-    records.create(found.store, CLUSTER, NEW._replace(members={}))
+    records.create_record(found.store, CLUSTER, NEW._replace(members={}))
     found.region.gateway.add(Fault(faults.conflict, (), "s3:PutObject", times=5))
     found.fault(faults.lose_answer, "s3:PutObject", times=5)
 
     def claim(number: int) -> ClusterRecord:
         doubtful = False
         while True:
-            read = records.read(found.store, CLUSTER)
+            read = records.read_record(found.store, CLUSTER)
             assert read is not None
             record, etag = read
             if doubtful and any(claim.instance_id == f"i-{number}" for claim in record.members.values()):
@@ -143,8 +143,8 @@ def test_twenty_who_claim_until_they_succeed_all_do_once(found: Node) -> None:
             free = next(i for i in range(1, 256) if i not in record.members)
             members = {**record.members, free: Claim(f"i-{number}", "10.0.0.1", "a", 0.0)}
             try:
-                return records.replace(found.store, CLUSTER, record._replace(members=members), etag)[0]
-            except Stale:
+                return records.replace_record(found.store, CLUSTER, record._replace(members=members), etag)[0]
+            except StaleState:
                 doubtful = False
             except UnknownFact:
                 doubtful = True
@@ -159,67 +159,67 @@ def test_twenty_who_claim_until_they_succeed_all_do_once(found: Node) -> None:
 @pytest.mark.parametrize("answer", [faults.lose_answer, faults.unavailable, faults.conflict], ids=["lost", "503", "409"])
 def test_a_write_is_known_to_have_happened(found: Node, answer: faults.Effect) -> None:
     fault = found.fault(answer, "s3:PutObject", times=1)
-    first, etag = records.create(found.store, CLUSTER, NEW)
+    first, etag = records.create_record(found.store, CLUSTER, NEW)
     assert fault.met == 1
     assert stored(found) == first
     found.fault(answer, "s3:PutObject", times=1)
-    second, _ = records.replace(found.store, CLUSTER, first, etag)
+    second, _ = records.replace_record(found.store, CLUSTER, first, etag)
     assert stored(found) == second
 
 
 def test_a_write_with_every_answer_lost_is_known_to_have_happened(found: Node) -> None:
     fault = found.fault(faults.lose_answer, "s3:PutObject")
-    first, etag = records.create(found.store, CLUSTER, NEW)
+    first, etag = records.create_record(found.store, CLUSTER, NEW)
     assert fault.met == 3
-    assert records.read(found.store, CLUSTER) == (first, etag)
+    assert records.read_record(found.store, CLUSTER) == (first, etag)
 
 
 def test_a_write_that_did_not_happen_is_not_taken_for_another(found: Node) -> None:
-    first, etag = records.create(found.store, CLUSTER, NEW)
+    first, etag = records.create_record(found.store, CLUSTER, NEW)
     found.fault(faults.deny, "s3:PutObject")
     with pytest.raises(UnknownFact, match="needs the permission s3:PutObject"):
-        records.replace(found.store, CLUSTER, first._replace(started=True), etag)
+        records.replace_record(found.store, CLUSTER, first._replace(started=True), etag)
     assert stored(found) == first
 
 
 def test_a_write_that_another_wrote_over_before_its_answer_is_unknown(found: Node) -> None:
     """The write happened, but no trace of it is left in the store. It would be wrong to report that nothing was changed."""
-    first, etag = records.create(found.store, CLUSTER, NEW)
-    others = documents.record_to_json(first._replace(revision=3, nonce="another's"))
+    first, etag = records.create_record(found.store, CLUSTER, NEW)
+    others = json_format.record_to_json(first._replace(revision=3, nonce="another's"))
     admin = found.region.client("s3")
     found.fault(then_by_another(lambda: admin.put_object(Bucket=BUCKET, Key=KEY, Body=others)), "s3:PutObject", times=1)
     with pytest.raises(UnknownFact, match="now at revision 3: it is unknown whether this node wrote revision 2"):
-        records.replace(found.store, CLUSTER, first._replace(started=True), etag)
+        records.replace_record(found.store, CLUSTER, first._replace(started=True), etag)
 
 
 def test_what_cannot_be_read_back_is_unknown(found: Node) -> None:
     found.fault(faults.lose_answer, "s3:PutObject")
     found.fault(faults.deny, "s3:GetObject")
     with pytest.raises(UnknownFact, match="s3:GetObject"):
-        records.create(found.store, CLUSTER, NEW)
+        records.create_record(found.store, CLUSTER, NEW)
 
 
 def test_a_record_deleted_meanwhile_is_not_written_again(found: Node) -> None:
-    first, etag = records.create(found.store, CLUSTER, NEW)
+    first, etag = records.create_record(found.store, CLUSTER, NEW)
     found.region.client("s3").delete_object(Bucket=BUCKET, Key=KEY)
-    with pytest.raises(Stale, match="has disappeared"):
-        records.replace(found.store, CLUSTER, first, etag)
-    assert records.read(found.store, CLUSTER) is None
+    with pytest.raises(StaleState, match="has disappeared"):
+        records.replace_record(found.store, CLUSTER, first, etag)
+    assert records.read_record(found.store, CLUSTER) is None
 
 
 def test_a_newer_record_is_neither_read_nor_written_over(found: Node) -> None:
     newer = b'{"schema": 3}'
     found.region.client("s3").put_object(Bucket=BUCKET, Key=KEY, Body=newer)
     with pytest.raises(NewerSchema, match=KEY):
-        records.read(found.store, CLUSTER)
+        records.read_record(found.store, CLUSTER)
     with pytest.raises(NewerSchema):
-        records.create(found.store, CLUSTER, NEW)
+        records.create_record(found.store, CLUSTER, NEW)
     assert found.region.objects()[KEY] == newer
 
 
 def test_what_nobody_could_read_again_is_not_written(found: Node) -> None:
     with pytest.raises(UnknownFact, match="generation"):
-        records.create(found.store, CLUSTER, NEW._replace(generation=0))
+        records.create_record(found.store, CLUSTER, NEW._replace(generation=0))
     with pytest.raises(UnknownFact, match="server_id"):
         records.write_report(found.store, CLUSTER, REPORT._replace(server_id=256))
     assert found.region.objects() == {}
@@ -236,7 +236,7 @@ def test_a_report_is_written_read_and_replaced(found: Node) -> None:
     assert again.modified > 1e9
     second = records.write_report(found.store, CLUSTER, again._replace(revision=1))
     assert second.etag != first.etag
-    with pytest.raises(Stale):
+    with pytest.raises(StaleState):
         records.write_report(found.store, CLUSTER, first._replace(revision=2))
 
 
@@ -259,7 +259,7 @@ def test_a_report_with_a_lost_answer_is_known_to_be_written(found: Node) -> None
     found.fault(faults.lose_answer, "s3:PutObject")
     first = records.write_report(found.store, CLUSTER, REPORT)
     second = records.write_report(found.store, CLUSTER, first._replace(revision=1))
-    assert records.report_etags(found.store, CLUSTER) == {"i-1": second.etag}
+    assert records.list_report_etags(found.store, CLUSTER) == {"i-1": second.etag}
 
 
 def test_an_unchanged_report_that_could_not_be_written_is_not_called_written(found: Node) -> None:
@@ -276,10 +276,10 @@ def test_all_reports_of_one_cluster_over_several_pages(found: Node) -> None:
         f"i-{number}": records.write_report(found.store, CLUSTER, REPORT._replace(instance_id=f"i-{number}"))
         for number in range(11)
     }
-    records.create(found.store, CLUSTER, NEW)
+    records.create_record(found.store, CLUSTER, NEW)
     reports = records.read_reports(found.store, CLUSTER)
     assert {key: report._replace(modified=0.0) for key, report in reports.items()} == written
-    assert records.report_etags(found.store, CLUSTER) == {key: report.etag for key, report in written.items()}
+    assert records.list_report_etags(found.store, CLUSTER) == {key: report.etag for key, report in written.items()}
 
 
 def test_one_report_that_cannot_be_read_makes_all_unknown(found: Node) -> None:
@@ -289,7 +289,7 @@ def test_one_report_that_cannot_be_read_makes_all_unknown(found: Node) -> None:
     found.region.client("s3").put_object(Bucket=BUCKET, Key=damaged, Body=b"{")
     with pytest.raises(UnknownFact, match=damaged):
         records.read_reports(found.store, CLUSTER)
-    assert set(records.report_etags(found.store, CLUSTER)) == {"i-0", "i-1", "i-2"}
+    assert set(records.list_report_etags(found.store, CLUSTER)) == {"i-0", "i-1", "i-2"}
 
 
 def test_a_report_at_the_place_of_another_is_unknown(found: Node) -> None:
@@ -302,4 +302,4 @@ def test_a_report_at_the_place_of_another_is_unknown(found: Node) -> None:
 
 def test_without_reports_there_are_none(found: Node) -> None:
     assert records.read_reports(found.store, CLUSTER) == {}
-    assert records.report_etags(found.store, CLUSTER) == {}
+    assert records.list_report_etags(found.store, CLUSTER) == {}

@@ -11,7 +11,7 @@ from tests.lab.aws import BUCKET, CLUSTER, Node, cut_short, garbled, in_pages_of
 from tests.lab.region import Metadata
 from zkboot.aws import credentials, session
 from zkboot.aws.s3 import S3Store
-from zkboot.errors import Stale, UnknownFact
+from zkboot.errors import StaleState, UnknownFact
 
 
 @pytest.fixture(scope="module")
@@ -83,7 +83,7 @@ def test_an_object_is_put_once_where_nothing_is(bench: Bench) -> None:
     assert found is not None
     assert (found.body, found.etag) == (b"one", etag)
     assert 0 <= found.date - found.modified < 60, "both by the clock of S3"
-    with pytest.raises(Stale, match=bench.key):
+    with pytest.raises(StaleState, match=bench.key):
         bench.store.put(bench.key, b"two", None)
     assert bench.stored() == b"one"
 
@@ -91,7 +91,7 @@ def test_an_object_is_put_once_where_nothing_is(bench: Bench) -> None:
 def test_an_object_is_replaced_by_who_knows_it_as_it_is(bench: Bench) -> None:
     first = bench.store.put(bench.key, b"one", None)
     second = bench.store.put(bench.key, b"two", first)
-    with pytest.raises(Stale):
+    with pytest.raises(StaleState):
         bench.store.put(bench.key, b"three", first)
     assert bench.stored() == b"two"
     bench.store.put(bench.key, b"three", second)
@@ -101,7 +101,7 @@ def test_an_object_that_is_gone_is_not_replaced(bench: Bench) -> None:
     etag = bench.store.put(bench.key, b"one", None)
     bench.node.region.client("s3").delete_object(Bucket=BUCKET, Key=bench.key)
     assert bench.store.get(bench.key) is None
-    with pytest.raises(Stale):
+    with pytest.raises(StaleState):
         bench.store.put(bench.key, b"two", etag)
 
 
@@ -136,7 +136,7 @@ def test_conflicts_without_end_are_unknown(bench: Bench, monkeypatch: pytest.Mon
 def test_an_own_write_sent_again_by_botocore_is_met_as_stale(bench: Bench) -> None:
     """This is the reason for the record's nonce. The write succeeded, but its answer says that it did not."""
     bench.node.fault(faults.lose_answer, "s3:PutObject", times=1)
-    with pytest.raises(Stale):
+    with pytest.raises(StaleState):
         bench.store.put(bench.key, b"one", None)
     assert bench.stored() == b"one"
 
@@ -177,10 +177,10 @@ def test_a_page_that_fails_makes_the_listing_unknown(bench: Bench) -> None:
 
 
 def test_a_secret_is_put_once(bench: Bench) -> None:
-    assert bench.store.secret(bench.parameter) is None
+    assert bench.store.get_secret(bench.parameter) is None
     assert bench.store.create_secret(bench.parameter, "first") is True
     assert bench.store.create_secret(bench.parameter, "second") is False
-    assert bench.store.secret(bench.parameter) == "first"
+    assert bench.store.get_secret(bench.parameter) == "first"
     parameter = bench.node.region.client("ssm").get_parameter(Name=bench.parameter)["Parameter"]
     assert parameter["Type"] == "SecureString"
     assert parameter["Value"] != "first", "not told without decryption"
@@ -203,7 +203,7 @@ CALLS = {
     "s3:PutObject": lambda bench: bench.store.put(bench.key, b"new", None),
     "s3:ListBucket": lambda bench: bench.store.list(bench.prefix),
     "s3:DeleteObject": lambda bench: bench.store.delete(f"control/{CLUSTER}/reports/i-gone.json"),
-    "ssm:GetParameter": lambda bench: bench.store.secret(bench.parameter),
+    "ssm:GetParameter": lambda bench: bench.store.get_secret(bench.parameter),
     "ssm:PutParameter": lambda bench: bench.store.create_secret(bench.parameter, "new"),
 }
 READING = ("s3:GetObject", "s3:ListBucket", "ssm:GetParameter")
@@ -332,18 +332,18 @@ def test_a_role_that_comes_to_the_metadata_later_is_found(bench: Bench, monkeypa
         patch.setattr(
             Metadata, "__call__", lambda self: {path: text for path, text in whole(self).items() if "/iam/" not in path}
         )
-        for ask in (lambda: store.get(bench.key), lambda: store.secret(bench.parameter)):
+        for ask in (lambda: store.get(bench.key), lambda: store.get_secret(bench.parameter)):
             with pytest.raises(UnknownFact, match=r"Unable to locate credentials; attach the instance role"):
                 ask()
     assert store.get(bench.key) is None
-    assert store.secret(bench.parameter) is None
+    assert store.get_secret(bench.parameter) is None
 
 
 def test_credentials_that_aws_does_not_take(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", "AKIANOBODY")
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "x")
     with pytest.raises(UnknownFact, match=r"AWS does not accept the credentials: check the instance role, and the node's clock"):
-        anew(bench.node).secret(bench.parameter)
+        anew(bench.node).get_secret(bench.parameter)
 
 
 def test_the_region_is_asked_for_where_it_is_not_set(bench: Bench) -> None:

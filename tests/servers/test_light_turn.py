@@ -130,7 +130,7 @@ class Node:
             self.server.kill()
             self.server.wait()
 
-    def ask(self) -> four_letter_words.Peer | None:
+    def ask(self) -> four_letter_words.ServerStats | None:
         server = (self.address, PORTS[0])
         return four_letter_words.query_server_stats([server], 1)[server]
 

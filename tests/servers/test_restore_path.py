@@ -9,7 +9,7 @@ from kazoo.security import OPEN_ACL_UNSAFE, make_digest_acl
 from tests.lab import ensemble
 from tests.lab.servers import PASSWORD, Machine, machines
 from zkboot.backup import progress
-from zkboot.errors import Ended, Stale, UsageError, ZkbootError
+from zkboot.errors import EndedBySignal, StaleState, UsageError, ZkbootError
 from zkboot.operator.preconditions import Refused
 from zkboot.restore import live_subtree, subtree_restore
 from zkboot.restore.subtree_diff import SubtreePlan, ZnodeChange
@@ -153,7 +153,7 @@ def test_a_client_that_is_faster_wins_and_nothing_is_written(server: Machine, ag
         if again == "changed":
             app.set(f"{top}/b", b"newest")
         before = tree(server)
-        with pytest.raises(Stale, match=f"{top}/b was changed by a client meanwhile: nothing was done"):
+        with pytest.raises(StaleState, match=f"{top}/b was changed by a client meanwhile: nothing was done"):
             subtree_restore.apply_subtree_plan(living(server), plan, print)
         assert lasting(tree(server), "") == lasting(before, ""), "ACLs and data are those of the clients"
 
@@ -166,14 +166,14 @@ def test_a_transaction_checks_by_itself_what_a_client_does_at_the_last_moment(se
         now = tree(server)["/last/a"]
         app.set("/last/a", b"newest")
         changes = [ZnodeChange("/last/b", then, None), ZnodeChange("/last/a", then, now)]
-        with living(server).open_session() as session, pytest.raises(Stale, match="/last/a was changed by a client"):
+        with living(server).open_session() as session, pytest.raises(StaleState, match="/last/a was changed by a client"):
             live_subtree.commit_transaction(session, changes)
         assert app.get_children("/last") == ["a"] and app.get("/last/a")[0] == b"newest"
 
 
 def test_no_number_is_drawn_twice_not_even_while_the_command_is_interrupted(server: Machine) -> None:
     def end() -> None:
-        raise Ended(2)
+        raise EndedBySignal(2)
 
     with client(server) as app:
         for _ in range(25):
@@ -184,9 +184,9 @@ def test_no_number_is_drawn_twice_not_even_while_the_command_is_interrupted(serv
         said = " ".join(subtree_restore.describe_side_effects(compare(server, then, "/drawn")))
         assert "begin again at 0" in said and "50 more writes" in said
         for _ in range(2):
-            with pytest.raises(Ended) as ended, progress.call_on_progress(end):
+            with pytest.raises(EndedBySignal) as ended, progress.call_on_progress(end):
                 subtree_restore.apply_subtree_plan(living(server, SMALL), compare(server, then, "/drawn"), print)
-            assert "may not create children of /drawn yet" in ended.value.left
+            assert "may not create children of /drawn yet" in ended.value.remaining_work
             with pytest.raises(NoAuthError):
                 app.create("/drawn/n-", sequence=True)
         subtree_restore.apply_subtree_plan(living(server, SMALL), compare(server, then, "/drawn"), print)

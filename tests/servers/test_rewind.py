@@ -28,14 +28,14 @@ def build(machine: Machine, generation: int, skip: bool = True) -> str:
     epoch, identity = (generation - 1) * (session_reset.EPOCHS_PER_GENERATION + 9), IDENTITY._replace(generation=generation)
     said = []
     for _ in range(2):  # as after a crash
-        machine.disk.build_from_own(identity, 1, Configuration(epoch << 32, (machine.line(),)), epoch)
+        machine.disk.build_seed_from_own_data(identity, 1, Configuration(epoch << 32, (machine.line(),)), epoch)
         said.append(session_reset.write_reset_log(machine.settings.node, LARGEST, epoch, time.time(), skip))
-    assert not said[1] and machine.disk.read().state is DiskState.DATA
+    assert not said[1] and machine.disk.inspect().state is DiskState.DATA
     return said[0]
 
 
 def lead(machine: Machine) -> None:
-    machine.disk.fence()
+    machine.disk.mark_commit_point_passed()
     machine.start()
     machine.wait_for(Mode.LEADER)
 
@@ -67,11 +67,13 @@ def test_clients_are_told_and_numbers_go_on(tmp_path: Path, monkeypatch: pytest.
 
         def go_back(generation: int, forget: bool) -> None:
             machine.kill()
-            machine.disk.archive()
+            machine.disk.quarantine_data()
             if forget:
                 shutil.rmtree(machine.data.parent / "archive")
-            node_backups(bucket, settings).unpack(BACKUPS + base.name, f"restore-{generation}", IDENTITY, 1, print, int)
-            machine.disk.bring_back(f"restore-{generation}")
+            node_backups(bucket, settings).download_to_quarantine(
+                BACKUPS + base.name, f"restore-{generation}", IDENTITY, 1, print, int
+            )
+            machine.disk.move_back_from_quarantine(f"restore-{generation}")
             assert "with 31 ephemeral znodes" in build(machine, generation)
             lead(machine)
 

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.lab.servers import Machine, machines
-from zkboot.errors import Unsupported
+from zkboot.errors import UnsupportedSetup
 from zkboot.migrate import adoption_checks
 from zkboot.model import Mode
 from zkboot.operator.preconditions import Refused
@@ -74,6 +74,6 @@ def test_weighted_votes_halt_an_adoption(tmp_path: Path) -> None:
     with machines(tmp_path, 1) as (one,):
         set_up(one, [one], "standaloneEnabled=false\nreconfigEnabled=true\ngroup.1=1\nweight.1=2\n")
         start(one)
-        with pytest.raises(Unsupported, match="zkboot counts each voter as one"):
+        with pytest.raises(UnsupportedSetup, match="zkboot counts each voter as one"):
             adoption_checks.require_adoptable(one.settings, one.address)
         one.server.stop()

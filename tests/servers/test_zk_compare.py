@@ -19,7 +19,7 @@ def until(new: Machine, old: Machine, what: str, holds: Callable[[CanaryComparis
 
     def compared() -> bool:
         with suppress(UnknownFact):
-            return holds(new.server.compare(new.address, old.address))
+            return holds(new.server.compare_with_leader(new.address, old.address))
         return False
 
     new.wait(what, compared)
@@ -37,10 +37,10 @@ def test_other_data_are_found_and_only_while_they_differ(tmp_path: Path) -> None
             falsify(two.data, b"12 euro")
             two.start()
             until(two, one, "other data", lambda found: found.mismatches > 0)
-            assert two.server.pulse(two.address).differs and not one.server.pulse(one.address).differs
+            assert two.server.probe_health(two.address).differs and not one.server.probe_health(one.address).differs
             session.set("/price", b"14 euro")
             until(two, one, "the same data again", lambda found: found.behind == 0 == found.mismatches)
-            assert not two.server.pulse(two.address).differs
+            assert not two.server.probe_health(two.address).differs
 
 
 @pytest.mark.slow
@@ -50,9 +50,9 @@ def test_wrong_digests_of_the_leader_make_no_tree_differ(tmp_path: Path) -> None
         observer.join(leader, Role.OBSERVER)
         observer.wait_for(Mode.OBSERVER)
         with containers_as_go_makes_them(leader.address):
-            observer.wait("mismatches", lambda: (pulse := observer.server.pulse(observer.address)) and pulse.mismatches)
-            pulses = [member.server.pulse(member.address) for member in (leader, observer) * 5]
+            observer.wait("mismatches", lambda: (pulse := observer.server.probe_health(observer.address)) and pulse.mismatches)
+            pulses = [member.server.probe_health(member.address) for member in (leader, observer) * 5]
             assert all(pulse.mismatches and not pulse.differs for pulse in pulses)
-            assert observer.server.compare(observer.address, leader.address).mismatches == 0
+            assert observer.server.compare_with_leader(observer.address, leader.address).mismatches == 0
             figures = status.ask([observer.line()], 30)[observer.number]
             assert figures.mismatches and not status.with_pulse(figures, pulses[-1]).mismatches

@@ -84,7 +84,9 @@ def test_the_surviving_leader_brings_back_the_write_that_a_follower_acknowledged
             assert not client.exists("/contested"), "ZooKeeper still has the fault"
         follower.kill()
         leader.kill()
-        leader.disk.build_from_own(ClusterIdentity("c0ffee", 2), leader.number, Configuration(100 << 32, (leader.line(),)), 99)
+        leader.disk.build_seed_from_own_data(
+            ClusterIdentity("c0ffee", 2), leader.number, Configuration(100 << 32, (leader.line(),)), 99
+        )
         leader.start()
         assert read_contested(leader) == b"first"
 

@@ -41,7 +41,7 @@ def made(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Made]:
         write_past_a_snapshot(client, machine.data / "version-2")
         machine.kill()
         client.stop()
-        disk = machine.disk.read()
+        disk = machine.disk.inspect()
         assert disk.state is DiskState.DATA and disk.data is not None and disk.why == ""
         yield Made(machine.data / "version-2", disk.data.zxid)
 
@@ -168,7 +168,7 @@ def test_a_server_loads_the_zxid_that_zkboot_reads(made: Made, tmp_path: Path) -
     with machines(tmp_path, len(LOADABLE), extra=EXTRA) as some:
         for machine, change in zip(some, LOADABLE, strict=True):
             left[change.__name__] = change(copy(made, machine), made.zxid)
-            disk = machine.disk.read()
+            disk = machine.disk.inspect()
             read[change.__name__] = disk.data.zxid if disk.state is DiskState.DATA and disk.data else disk.why
             machine.start()
         for machine, change in zip(some, LOADABLE, strict=True):
@@ -185,9 +185,9 @@ def test_a_server_passes_over_the_snapshots_that_zkboot_passes_over(made: Made, 
     """
     with machines(tmp_path, 1, extra=EXTRA, autopurge_interval=0) as (machine,):
         folder = copy(made, machine)
-        whole, newest = machine.disk.read(), snapshots(folder)[-1]
+        whole, newest = machine.disk.inspect(), snapshots(folder)[-1]
         broken = [write_snapshot(folder, made.zxid - n, content=content) for n, content in enumerate(UNLOADABLE.values())]
-        assert machine.disk.read() == whole
+        assert machine.disk.inspect() == whole
         machine.start()
         machine.wait_for(Mode.LEADER)
         read = [line.rpartition(" ")[2] for line in machine.log().splitlines() if "Reading snapshot" in line]
@@ -199,9 +199,9 @@ def test_a_snapshot_that_lacks_acls_which_no_log_has_is_out_of_the_way_before_a_
     """A server would exit at this snapshot instead of skipping it."""
     with machines(tmp_path, 1, extra=EXTRA) as (machine,):
         folder = copy(made, machine)
-        whole, newest = machine.disk.read(), snapshots(folder)[-1]
+        whole, newest = machine.disk.inspect(), snapshots(folder)[-1]
         lacking = write_snapshot(folder, made.zxid - 3, content=tree(znode("", acls=77), *own(b"")[1:]))
-        assert machine.disk.read() == whole
+        assert machine.disk.inspect() == whole
         with file_selection.open_consistent_files(
             file_selection.DataFolders(str(folder), str(folder), LARGEST), made.zxid
         ) as found:
@@ -269,7 +269,7 @@ def test_what_zkboot_calls_damaged_no_server_starts_from(made: Made, tmp_path: P
     with machines(tmp_path, len(FATAL), extra=EXTRA) as some:
         for machine, change in zip(some, FATAL, strict=True):
             named = change(copy(made, machine))
-            disk = machine.disk.read()
+            disk = machine.disk.inspect()
             assert disk.state is DiskState.DAMAGED and disk.why.startswith(str(named)), change.__name__
             machine.start()
         for machine, change in zip(some, FATAL, strict=True):
@@ -285,7 +285,7 @@ def test_transactions_missing_right_after_the_snapshot_are_damage_though_a_serve
             snapshot.unlink()
         missing, after = logs(folder)[:2]
         missing.unlink()
-        disk = machine.disk.read()
+        disk = machine.disk.inspect()
         assert disk.state is DiskState.DAMAGED and disk.data is not None
         assert disk.why.startswith(f"{after}, offset 16: transaction 0x{records(after)[0].zxid:x} follows 0x0")
         assert disk.data.zxid == 0
@@ -299,13 +299,13 @@ def test_a_log_cut_in_the_middle_of_the_way_is_damage(made: Made, tmp_path: Path
         for snapshot in snapshots(folder)[1:]:
             snapshot.unlink()
         cut(logs(folder)[1], records(logs(folder)[1])[-1].end_offset - 1)
-        assert machine.disk.read().why.startswith(str(logs(folder)[2]))
+        assert machine.disk.inspect().why.startswith(str(logs(folder)[2]))
 
 
 def copy(made: Made, machine: Machine) -> Path:
     """Copy the data to the machine, as a generation in which the machine is alone."""
     members = Configuration(0, (machine.line(),))
-    machine.disk.build_empty(IDENTITY, machine.number, members, 0)
+    machine.disk.build_empty_seed(IDENTITY, machine.number, members, 0)
     (machine.data / "initialize").unlink()
     return shutil.copytree(made.version_2, machine.data / "version-2")
 

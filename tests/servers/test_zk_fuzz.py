@@ -26,7 +26,7 @@ from kazoo.client import KazooClient
 from tests.lab.servers import machines
 from zkboot.backup import file_selection, tarball
 from zkboot.backup.tarball import WrittenTarball
-from zkboot.errors import Damaged, UnknownFact
+from zkboot.errors import DamagedData, UnknownFact
 from zkboot.zookeeper.file_formats import data_files, transactions, txnlog
 
 LARGEST = 2 * 1_048_575
@@ -116,7 +116,7 @@ def test_a_log(real: Real, tmp_path: Path, steps: list[tuple[str, float, bytes]]
         return
     try:
         found = list(txnlog.read_log(str(path), LARGEST))
-    except Damaged as damage:
+    except DamagedData as damage:
         assert AT_AN_OFFSET.search(str(damage)) and str(path) in str(damage)
         return
     known = {record.payload for record in true}
@@ -135,7 +135,7 @@ def test_a_snapshot(real: Real, tmp_path: Path, steps: list[tuple[str, float, by
     path.write_bytes(body)
     if sealed_alike(body, good):
         return
-    with pytest.raises(Damaged, match=AT_AN_OFFSET) as raised:
+    with pytest.raises(DamagedData, match=AT_AN_OFFSET) as raised:
         data_files.verify_snapshot_file(str(path))
     assert str(path) in str(raised.value)
 
@@ -158,7 +158,7 @@ def test_what_a_backup_makes_of_a_folder(real: Real, tmp_path: Path, steps: list
     try:
         with file_selection.open_consistent_files(file_selection.DataFolders(str(folder), str(folder), LARGEST), 0) as found:
             written: WrittenTarball = tarball.write_tarball(found, 1.7e9, LARGEST, lambda data: None)
-    except (Damaged, UnknownFact) as error:
+    except (DamagedData, UnknownFact) as error:
         assert AT_AN_OFFSET.search(str(error)) or isinstance(error, UnknownFact), error
         return
     paths = [str(folder / Path(file.path).name) for file in written.files]
@@ -203,7 +203,7 @@ def test_a_transaction_that_is_none(real: Real, body: bytes) -> None:
     record = first._replace(payload=first.payload[:32] + body)
     try:
         effect = transactions.decode_effect(record, "log.1")
-    except Damaged as damage:
+    except DamagedData as damage:
         assert "log.1, offset" in str(damage)
     else:
         assert all(isinstance(path, str) for path, _ in effect.created_and_deleted_paths)

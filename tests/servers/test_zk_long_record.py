@@ -40,7 +40,7 @@ def test_no_client_ends_an_ensemble_by_its_own_end(tmp_path: Path) -> None:
         for machine in (one, two):
             machine.kill()
         for machine in (one, two):
-            disk = machine.disk.read()
+            disk = machine.disk.inspect()
             assert disk.state is DiskState.DATA, disk.why
             folder = str(machine.data / "version-2")
             with file_selection.open_consistent_files(

@@ -17,9 +17,9 @@ from kazoo.security import make_digest_acl
 from tests.lab import processes
 from tests.lab.ensemble import client
 from tests.lab.servers import DEADLINE, IDENTITY, PASSWORD, Machine, machines, wait_for
-from zkboot.errors import Stale, UnknownFact, ZkbootError
+from zkboot.errors import StaleState, UnknownFact, ZkbootError
 from zkboot.model import ClusterIdentity, Configuration, Mode, Reconfiguration, Role, Server
-from zkboot.node_protocols import View
+from zkboot.node_protocols import ConfigurationAndIdentity
 from zkboot.zookeeper.protocol import client_session, ensemble_requests
 from zkboot.zookeeper.server import NodeServer
 
@@ -27,7 +27,7 @@ PATIENCE = 3  # seconds; long enough for answers on a busy machine, but a call w
 
 
 def version(machine: Machine) -> int:
-    return machine.server.view(machine.address).configuration.version
+    return machine.server.read_configuration_and_identity(machine.address).configuration.version
 
 
 @contextmanager
@@ -54,7 +54,7 @@ def reconfigure_when_in_step(machine: Machine, change: Reconfiguration, through:
     def ask() -> Configuration | None:
         try:
             return machine.server.reconfigure((through or machine).address, PASSWORD, change)
-        except (Stale, UnknownFact):
+        except (StaleState, UnknownFact):
             return None
 
     return wait_for("the reconfiguration", ask)
@@ -89,16 +89,18 @@ def test_no_acl_hides_the_members(tmp_path: Path) -> None:
     """Hardening guides limit the ACL of every znode."""
     with machines(tmp_path, 1) as (one,):
         one.create()
-        one.server.prove(one.address, PASSWORD, IDENTITY)
-        before = NodeServer(one.settings, password=lambda: pytest.fail("no ACL needs the password yet")).view(one.address)
+        one.server.write_identity_znode(one.address, PASSWORD, IDENTITY)
+        before = NodeServer(
+            one.settings, password=lambda: pytest.fail("no ACL needs the password yet")
+        ).read_configuration_and_identity(one.address)
         with client_session.open_session(one.address, 2181, DEADLINE, PASSWORD) as admin:
             for path in ("/", "/zookeeper/config", "/zkboot"):
                 admin.client.set_acls(path, [make_digest_acl("admin", "example", all=True)])
         with pytest.raises(ZkbootError, match="an ACL forbids reading /zookeeper/config"):
-            one.server.view(one.address)
+            one.server.read_configuration_and_identity(one.address)
         server = NodeServer(one.settings, password=lambda: PASSWORD)
-        assert server.view(one.address) == before
-        server.confirm(one.address, IDENTITY)
+        assert server.read_configuration_and_identity(one.address) == before
+        server.confirm_quorum(one.address, IDENTITY)
 
 
 def test_an_ensemble_in_use_does_not_begin_to_hide_its_members(tmp_path: Path) -> None:
@@ -138,23 +140,23 @@ def test_no_session_waits_for_a_server_that_stops_meanwhile() -> None:
 def test_an_ensemble_grows_changes_roles_and_shrinks(tmp_path: Path) -> None:
     with machines(tmp_path, 3, client_timeout=PATIENCE) as (one, two, three):
         one.create()
-        assert one.server.view(one.address).identity is None
-        one.server.prove(one.address, PASSWORD, IDENTITY)
-        assert one.server.view(one.address).identity == IDENTITY
+        assert one.server.read_configuration_and_identity(one.address).identity is None
+        one.server.write_identity_znode(one.address, PASSWORD, IDENTITY)
+        assert one.server.read_configuration_and_identity(one.address).identity == IDENTITY
         created = version(one)
 
-        two.follow(one.server.view(one.address).configuration)
-        assert two.server.ask(frozenset({two.address}))[two.address].mode is Mode.FOLLOWER
-        assert one.server.view(two.address).configuration.find_server(2) is None
+        two.follow(one.server.read_configuration_and_identity(one.address).configuration)
+        assert two.server.query_stats(frozenset({two.address}))[two.address].mode is Mode.FOLLOWER
+        assert one.server.read_configuration_and_identity(two.address).configuration.find_server(2) is None
 
-        with pytest.raises(Stale, match="has changed meanwhile"):
+        with pytest.raises(StaleState, match="has changed meanwhile"):
             one.server.reconfigure(one.address, PASSWORD, Reconfiguration((two.line(),), (), created - 1))
-        with pytest.raises(Stale, match="too few of the new voters"):
+        with pytest.raises(StaleState, match="too few of the new voters"):
             missing = tuple(Server(n, f"127.0.0.{n}") for n in (8, 9))
             one.server.reconfigure(one.address, PASSWORD, Reconfiguration(missing, (), created))
         with pytest.raises(ZkbootError, match="refuses the super password"):
             one.server.reconfigure(one.address, "wrong", Reconfiguration((two.line(),), (), created))
-        assert one.server.view(one.address).configuration.version == created
+        assert one.server.read_configuration_and_identity(one.address).configuration.version == created
 
         after = one.server.reconfigure(one.address, PASSWORD, Reconfiguration((two.line(),), (), created))
         assert [s.id for s in after.voters] == [1, 2] and after.version > created
@@ -166,7 +168,7 @@ def test_an_ensemble_grows_changes_roles_and_shrinks(tmp_path: Path) -> None:
         two.kill()
         promote = Reconfiguration((three.line(),), (), after.version)
         with pytest.raises(UnknownFact):
-            one.server.view(two.address)
+            one.server.read_configuration_and_identity(two.address)
         wait_for("one to be without a quorum", lambda: one.mode() is Mode.NONE)
         with no_thread_left(), pytest.raises(UnknownFact):
             one.server.reconfigure(one.address, PASSWORD, promote)
@@ -183,7 +185,7 @@ def test_beside_a_single_voter_an_observer_cannot_be_promoted_until_it_has_left(
         one.create()
         after = two.join(one, role=Role.OBSERVER)
         two.wait_for(Mode.OBSERVER)
-        with pytest.raises(Stale, match="observers do not count"):
+        with pytest.raises(StaleState, match="observers do not count"):
             one.server.reconfigure(one.address, PASSWORD, Reconfiguration((two.line(),), (), after.version))
         without = one.server.reconfigure(one.address, PASSWORD, Reconfiguration((), (2,), after.version))
         both = reconfigure_when_in_step(one, Reconfiguration((two.line(),), (), without.version))
@@ -209,19 +211,21 @@ def test_answers_count_followers_that_vote(tmp_path: Path) -> None:
     with machines(tmp_path, 3, client_timeout=PATIENCE) as (one, two, three):
         one.create()
         two.join(one)
-        three.follow(one.server.view(one.address).configuration)
+        three.follow(one.server.read_configuration_and_identity(one.address).configuration)
         addresses = frozenset({one.address, two.address, three.address, "127.0.0.99"})
-        peers = one.server.ask(addresses)
+        peers = one.server.query_stats(addresses)
         assert peers.keys() == addresses and peers["127.0.0.99"] is None
         # A new voter first has to follow the leader again.
-        leader = wait_for("two to be in step", lambda: (p := one.server.ask(addresses)[one.address]) and p.synced_followers and p)
+        leader = wait_for(
+            "two to be in step", lambda: (p := one.server.query_stats(addresses)[one.address]) and p.synced_followers and p
+        )
         assert (leader.mode, leader.synced_followers, leader.quorum_size) == (Mode.LEADER, 1, 2)
         assert leader.zxid >> 32 == 1
         with frozen(two):
             with no_thread_left():
-                assert one.server.ask(addresses)[two.address] is None
+                assert one.server.query_stats(addresses)[two.address] is None
             with no_thread_left(), pytest.raises(UnknownFact):
-                one.server.view(two.address)
+                one.server.read_configuration_and_identity(two.address)
         one.wait_for(Mode.LEADER, Mode.FOLLOWER)
         two.wait_for(Mode.LEADER, Mode.FOLLOWER)
 
@@ -230,12 +234,12 @@ def test_a_leader_whose_followers_are_frozen_proves_nothing(tmp_path: Path) -> N
     with machines(tmp_path, 2, client_timeout=PATIENCE, sync_limit=300) as (one, two):
         one.create()
         two.join(one)
-        one.server.prove(one.address, PASSWORD, IDENTITY)
+        one.server.write_identity_znode(one.address, PASSWORD, IDENTITY)
         with frozen(two):
             assert one.mode() is Mode.LEADER
             for call in (
-                lambda: one.server.prove(one.address, PASSWORD, IDENTITY),
-                lambda: one.server.confirm(one.address, IDENTITY),
+                lambda: one.server.write_identity_znode(one.address, PASSWORD, IDENTITY),
+                lambda: one.server.confirm_quorum(one.address, IDENTITY),
                 lambda: one.server.reconfigure(one.address, PASSWORD, Reconfiguration((), (2,), 1)),
             ):
                 with no_thread_left(), pytest.raises(UnknownFact):
@@ -245,26 +249,28 @@ def test_a_leader_whose_followers_are_frozen_proves_nothing(tmp_path: Path) -> N
 def test_a_leader_confirms_whose_ensemble_it_leads_to_who_has_no_password(tmp_path: Path) -> None:
     with machines(tmp_path, 1) as (one,):
         one.create()
-        with pytest.raises(Stale, match="is of no cluster, not of"):
-            one.server.confirm(one.address, IDENTITY)
-        one.server.prove(one.address, PASSWORD, IDENTITY)
-        one.server.confirm(one.address, IDENTITY)
-        with pytest.raises(Stale, match="looking again"):
-            one.server.confirm(one.address, IDENTITY._replace(generation=2))
+        with pytest.raises(StaleState, match="is of no cluster, not of"):
+            one.server.confirm_quorum(one.address, IDENTITY)
+        one.server.write_identity_znode(one.address, PASSWORD, IDENTITY)
+        one.server.confirm_quorum(one.address, IDENTITY)
+        with pytest.raises(StaleState, match="looking again"):
+            one.server.confirm_quorum(one.address, IDENTITY._replace(generation=2))
 
 
 def test_the_identity_is_world_readable_and_the_super_users_to_write_and_never_goes_back(tmp_path: Path) -> None:
     with machines(tmp_path, 1) as (one,):
         one.create()
-        one.server.prove(one.address, PASSWORD, IDENTITY)
+        one.server.write_identity_znode(one.address, PASSWORD, IDENTITY)
         newer = IDENTITY._replace(generation=2)
-        one.server.prove(one.address, PASSWORD, newer)
-        one.server.prove(one.address, PASSWORD, newer)
-        assert one.server.view(one.address) == View(one.server.view(one.address).configuration, newer)
-        with pytest.raises(Stale, match="generation 2"):
-            one.server.prove(one.address, PASSWORD, IDENTITY)
+        one.server.write_identity_znode(one.address, PASSWORD, newer)
+        one.server.write_identity_znode(one.address, PASSWORD, newer)
+        assert one.server.read_configuration_and_identity(one.address) == ConfigurationAndIdentity(
+            one.server.read_configuration_and_identity(one.address).configuration, newer
+        )
+        with pytest.raises(StaleState, match="generation 2"):
+            one.server.write_identity_znode(one.address, PASSWORD, IDENTITY)
         with pytest.raises(ZkbootError, match=r"c0ffee.*another"):
-            one.server.prove(one.address, PASSWORD, ClusterIdentity("another", 9))
+            one.server.write_identity_znode(one.address, PASSWORD, ClusterIdentity("another", 9))
         with client(one.address, DEADLINE) as anyone:
             assert b"c0ffee" in anyone.get("/zkboot")[0]
             with pytest.raises(NoAuthError):

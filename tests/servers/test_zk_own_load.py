@@ -20,10 +20,10 @@ from zkboot.zookeeper.data import startup_digest_check
 def seed_again(machine: Machine, generation: int) -> None:
     """Begin a generation from this disk, with all sessions ended and numbers skipped."""
     epoch = generation << 16
-    machine.disk.build_from_own(
+    machine.disk.build_seed_from_own_data(
         ClusterIdentity("c0ffee", generation), machine.number, Configuration(epoch << 32, (machine.line(),)), epoch
     )
-    machine.disk.rewind(epoch)
+    machine.disk.expire_sessions_and_skip_sequences(epoch)
     machine.start()
 
 
@@ -32,7 +32,7 @@ def restore(machine: Machine, generation: int) -> int:
     machine.server.stop()
     seed_again(machine, generation)
     machine.wait_for(Mode.LEADER)
-    return machine.disk.read().mismatch
+    return machine.disk.inspect().mismatch
 
 
 @pytest.mark.slow
@@ -111,23 +111,23 @@ def all_kinds_of_writes(address: str) -> Iterator[None]:
 def test_a_right_tree_is_never_found_wrong(tmp_path: Path, settings: dict[str, object]) -> None:
     with machines(tmp_path, 2, **settings) as (leader, other):
         leader.create()
-        members = leader.server.view(leader.address).configuration
+        members = leader.server.read_configuration_and_identity(leader.address).configuration
         trails = []
         other.follow(members)
         with all_kinds_of_writes(leader.address):
             for _ in range(4):
                 other.server.stop()
-                other.disk.archive()
+                other.disk.quarantine_data()
                 other.follow(members)
-                reached = leader.server.ask(frozenset({leader.address}))[leader.address].zxid + 2500
+                reached = leader.server.query_stats(frozenset({leader.address}))[leader.address].zxid + 2500
                 other.wait("more writes", lambda zxid=reached: (now := ensemble.ask(other.address)) and now.zxid > zxid)
                 other.kill()
                 other.follow(members)
                 trails.append((other.data / startup_digest_check.TRACE_FILE).read_text())
-                assert trails[-1].endswith("loaded") and other.disk.read().mismatch == 0, trails[-1]
+                assert trails[-1].endswith("loaded") and other.disk.inspect().mismatch == 0, trails[-1]
         print([(trail.count("m"), trail.count(":")) for trail in trails])
         assert any("m" in trail for trail in trails) == ("extra" not in settings)
         leader.kill(), other.kill()
         for machine in (leader, other):
             seed_again(machine, 2)
-            assert machine.disk.read().mismatch == 0
+            assert machine.disk.inspect().mismatch == 0

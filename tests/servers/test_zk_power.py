@@ -48,9 +48,9 @@ def test_a_power_cut_that_takes_a_commit_back_leaves_the_proposal(tmp_path: Path
     run("mkfs.ext4", "-q", image)
     with mounted(image, tmp_path / "1/conf"), machines(tmp_path, 2) as (one, two):
         one.create()
-        one.server.prove(one.address, PASSWORD, IDENTITY)
-        two.follow(one.server.view(one.address).configuration)
-        now = one.server.view(one.address).configuration
+        one.server.write_identity_znode(one.address, PASSWORD, IDENTITY)
+        two.follow(one.server.read_configuration_and_identity(one.address).configuration)
+        now = one.server.read_configuration_and_identity(one.address).configuration
         grown = one.server.reconfigure(one.address, PASSWORD, Reconfiguration((two.line(),), (), now.version))
         shutil.copyfile(image, copy)
     with mounted(copy, one.conf) as conf:

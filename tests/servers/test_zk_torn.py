@@ -30,7 +30,7 @@ def machine(tmp_path: Path) -> Iterator[Machine]:
         try:
             yield made
         finally:
-            if made.server.process().running:
+            if made.server.inspect_process().running:
                 made.kill()
             subprocess.run(["umount", "--lazy", str(volume)], check=True)
 
@@ -59,16 +59,16 @@ def test_a_log_that_a_full_disk_tore_is_mended_and_loads_every_write(machine: Ma
             pass
         filler.unlink()
         wait_for("a write", write)
-        if machine.disk.read().state is DiskState.DAMAGED:
+        if machine.disk.inspect().state is DiskState.DAMAGED:
             break
     assert write()
     client.stop()
     machine.kill()
-    torn = machine.disk.read()
+    torn = machine.disk.inspect()
     assert torn.state is DiskState.DAMAGED, f"{MOST} full disks tore nothing"
-    assert machine.disk.mend()
-    assert machine.disk.read().state is DiskState.DATA
-    assert not machine.disk.mend()
+    assert machine.disk.repair_torn_logs()
+    assert machine.disk.inspect().state is DiskState.DATA
+    assert not machine.disk.repair_torn_logs()
     machine.start()
     machine.wait_for(Mode.LEADER)
     client = KazooClient(f"{machine.address}:2181")

@@ -14,7 +14,7 @@ def copy_with_more(seconds: float) -> Callable[[NodeBackups, str, int], BackupSu
     """A copy with one more transaction, whose stream has gone on for so much longer than that of the first bucket."""
 
     def copy_ahead(backups: NodeBackups, cluster_id: str, zxid: int) -> BackupSummary | None:
-        first = backups.newest(cluster_id)
+        first = backups.find_newest_restorable(cluster_id)
         assert first is not None and first.age is not None
         return first._replace(zxid=zxid + 1, age=first.age - seconds)
 
@@ -36,8 +36,8 @@ def lose_members(directed: Director, lost: int) -> None:
 def test_a_cluster_halts_if_the_stream_to_the_copy_has_gone_on(
     directed: Director, monkeypatch: pytest.MonkeyPatch, lost: int
 ) -> None:
-    monkeypatch.setattr(NodeBackups, "copy_ahead", copy_with_more(27), raising=False)
-    monkeypatch.setattr(NodeBackups, "better_copy", lambda *_: "the copy has the newest data")
+    monkeypatch.setattr(NodeBackups, "find_newer_in_copy_bucket", copy_with_more(27), raising=False)
+    monkeypatch.setattr(NodeBackups, "suggest_copy_bucket_restore", lambda *_: "the copy has the newest data")
     lose_members(directed, lost)
     living = directed.sim.living
     directed.wait(lambda: len(living()) == 3 and all("must choose: the copy has" in node.said for node in living()), "all halt")
@@ -51,7 +51,7 @@ def test_a_cluster_halts_if_the_stream_to_the_copy_has_gone_on(
 def test_a_copy_that_is_unreadable_or_a_moment_ahead_stops_nothing(
     directed: Director, monkeypatch: pytest.MonkeyPatch, copy: object, note: str
 ) -> None:
-    monkeypatch.setattr(NodeBackups, "copy_ahead", copy, raising=False)
+    monkeypatch.setattr(NodeBackups, "find_newer_in_copy_bucket", copy, raising=False)
     lose_members(directed, 3)
     directed.ends_well()
     assert directed.record().generation == 2 and any(note in line for line in directed.sim.story)

@@ -20,7 +20,7 @@ def directed(sim: Simulation) -> Iterator[Director]:
 
 
 def reported(directed: Director) -> set[str]:
-    return set(records.report_etags(directed.sim.bucket, "c"))
+    return set(records.list_report_etags(directed.sim.bucket, "c"))
 
 
 def living(directed: Director) -> set[str]:

@@ -331,10 +331,10 @@ def test_the_record_follows_once_the_group_before_has_shut_down(directed: Direct
     sim = directed.sim
     [last] = directed.grow(1)
     new = directed.another(2)
-    record, etag = records.read(sim.bucket, "c") or (None, "")
+    record, etag = records.read_record(sim.bucket, "c") or (None, "")
     assert record is not None
     before = record.scope._replace(group="before")
-    records.replace(sim.bucket, "c", record._replace(scope=before), etag)
+    records.replace_record(sim.bucket, "c", record._replace(scope=before), etag)
     last.machine.lifecycle = ""
     directed.wait(lambda: "belongs to" in new.said, "it halts")
 

@@ -6,9 +6,9 @@ from tests.lab.sim.director import Director
 from tests.lab.sim.node import Link, Node
 from tests.sim.shared import leader_last, server
 from zkboot import model, policy
-from zkboot.errors import Denied
+from zkboot.errors import AccessDenied
 from zkboot.loop import pause
-from zkboot.loop.turn import plan, turn
+from zkboot.loop.cycle import plan_cycle, run_cycle
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.server_health import find_quorum_critical_zone, stuck_timeout_seconds
 
@@ -45,7 +45,7 @@ def test_a_leader_that_misses_all_answers_takes_no_vote(nodes: list[Node]) -> No
 
 
 def observation(node: Node) -> model.Observation:
-    seen = plan(node.world, node.settings).observation
+    seen = plan_cycle(node.world, node.settings).observation
     assert seen is not None
     return seen
 
@@ -64,7 +64,7 @@ def test_only_a_leader_is_restarted_for_its_tree_and_no_data_is_given_up(
 @pytest.mark.parametrize(("gray", "said"), [("overloaded", "it is overloaded"), ("stuck", "paused until")])
 def test_what_restarts_nothing(directed: Director, nodes: list[Node], gray: str, said: str) -> None:
     if gray == "stuck":
-        pause.begin(nodes[0].world, "c", 3600)
+        pause.begin_pause(nodes[0].world, "c", 3600)
     servers = list(map(server, nodes))
     for one in servers:
         one.gray = gray
@@ -93,7 +93,7 @@ def test_a_stuck_leader_whose_disk_cannot_be_read_is_not_taken_for_the_only_vote
 
 
 def test_a_member_does_not_leave_the_ensemble_to_a_stuck_one(directed: Director, nodes: list[Node]) -> None:
-    pause.begin(nodes[0].world, "c", 3600)
+    pause.begin_pause(nodes[0].world, "c", 3600)
     server(nodes[0]).gray, nodes[1].machine.lifecycle = "stuck", "Terminating:Wait"
     directed.run(30)
     assert "stays until" in nodes[1].said and "0 more may fail" in nodes[2].said and nodes[2].files.notes["mute"] == 1
@@ -122,12 +122,12 @@ def test_a_minority_may_fail_again_after_hosts_that_ec2_cannot_terminate_are_rep
 def test_the_leader_watches_an_observer_that_does_not_serve(directed: Director, nodes: list[Node], fault: str) -> None:
     leader, spare = nodes[2], directed.another(4)
     directed.wait(lambda: "serves as observer" in spare.said, "a spare")
-    pause.begin(leader.world, "c", 3600)
+    pause.begin_pause(leader.world, "c", 3600)
     if fault == "off":
         directed.sim.power_off(spare)
     else:
         server(spare).gray = fault
-    seen = turn(leader.world, leader.settings).observation
+    seen = run_cycle(leader.world, leader.settings).observation
     assert seen is not None and isinstance(seen.quorum, model.Quorum) and seen.quorum.serving == {1, 2, 3}
     assert not leader.files.notes["mute"]
     assert not leader.files.notes["healthy"], "only a full turn gives the observer its DNS record back"
@@ -165,7 +165,7 @@ def test_what_keeps_a_member_from_its_replacement(
     directed: Director, nodes: list[Node], guard: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def deny(self: Link) -> None:
-        raise Denied("AccessDenied")
+        raise AccessDenied("AccessDenied")
 
     sim = directed.sim
     read_only(directed, nodes[0])
@@ -173,13 +173,13 @@ def test_what_keeps_a_member_from_its_replacement(
     if guard == "off":
         sim.settings = sim.settings._replace(ensemble=sim.settings.ensemble._replace(replace_after=0.0))
     elif guard == "pause":
-        pause.begin(nodes[0].world, "c", 3600)
+        pause.begin_pause(nodes[0].world, "c", 3600)
     elif guard == "refresh":
         nodes[1].machine.lifecycle = "Terminating:Wait"
     elif guard == "another is down":
         sim.power_off(nodes[1])
     else:
-        monkeypatch.setattr(Link, "set_unhealthy", deny)
+        monkeypatch.setattr(Link, "set_instance_unhealthy", deny)
     directed.run(60)
     assert nodes[0].machine.lifecycle == "InService"
     assert sum("set-instance-health" in line for line in sim.story) == (guard == "no right")
@@ -195,8 +195,8 @@ def test_the_successor_of_one_of_two_that_hang_gives_the_command(directed: Direc
 
 
 def test_a_server_is_not_restarted_while_it_loads(directed: Director, nodes: list[Node], monkeypatch: pytest.MonkeyPatch) -> None:
-    sim, process, until = directed.sim, Link.process, directed.sim.now + 100
-    monkeypatch.setattr(Link, "process", lambda self: process(self)._replace(io_bytes=int(min(sim.now, until) * 5e6)))
+    sim, process, until = directed.sim, Link.inspect_process, directed.sim.now + 100
+    monkeypatch.setattr(Link, "inspect_process", lambda self: process(self)._replace(io_bytes=int(min(sim.now, until) * 5e6)))
     sim.ensemble.end(nodes[0].address, silent=False)
     sim.ensemble.start(nodes[0].id, nodes[0].address, nodes[0].files)
     loading = server(nodes[0])
@@ -209,13 +209,13 @@ def test_a_server_is_not_restarted_while_it_loads(directed: Director, nodes: lis
 def test_a_server_is_restarted_only_if_it_does_not_even_answer_late(
     directed: Director, nodes: list[Node], monkeypatch: pytest.MonkeyPatch, answers: bool
 ) -> None:
-    process, slow = Link.process, server(nodes[0])
+    process, slow = Link.inspect_process, server(nodes[0])
 
     def late(self: Link, patient: bool = False) -> model.ServerProcess:
         in_time = self.node.process() is not slow or (patient and answers)
         return process(self) if in_time else process(self)._replace(mode=model.Mode.NONE, unresponsive=True)
 
-    monkeypatch.setattr(Link, "process", late)
+    monkeypatch.setattr(Link, "inspect_process", late)
     directed.run(3 * directed.sim.settings.timing.start_limit)
     assert slow.alive == answers
 
@@ -223,8 +223,8 @@ def test_a_server_is_restarted_only_if_it_does_not_even_answer_late(
 def test_a_full_heap_is_named_after_the_next_start_too(
     directed: Director, nodes: list[Node], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    process = Link.process
-    monkeypatch.setattr(Link, "process", lambda self: process(self)._replace(out_of_memory=not self.node.process()))
+    process = Link.inspect_process
+    monkeypatch.setattr(Link, "inspect_process", lambda self: process(self)._replace(out_of_memory=not self.node.process()))
     directed.sim.ensemble.end(nodes[0].address, silent=False)
     directed.ends_well()
     assert ["out of memory" in node.said for node in nodes] == [True, False, False]
@@ -232,7 +232,7 @@ def test_a_full_heap_is_named_after_the_next_start_too(
 
 @pytest.mark.parametrize(("zones", "subnets", "crowded"), [("abc", 3, ""), ("aba", 3, "a"), ("aba", 2, "")])
 def test_a_majority_in_one_zone(nodes: list[Node], zones: str, subnets: int, crowded: str) -> None:
-    seen = plan(nodes[0].world, nodes[0].settings).observation
+    seen = plan_cycle(nodes[0].world, nodes[0].settings).observation
     assert seen is not None
     assert isinstance(seen.record, model.ClusterRecord) and isinstance(seen.group, model.Group)
     record = seen.record._replace(members={i: claim._replace(zone=zones[i - 1]) for i, claim in seen.record.members.items()})

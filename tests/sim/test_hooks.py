@@ -4,8 +4,8 @@ import pytest
 
 from tests.lab.sim.director import Director
 from tests.lab.sim.node import Link
-from zkboot.loop import hooks
-from zkboot.world import HookWait
+from zkboot.loop import lifecycle_hooks
+from zkboot.world import HookWaitPeriod
 
 
 @pytest.mark.parametrize(
@@ -19,7 +19,10 @@ def test_only_an_instance_that_is_going_is_said_to_be_terminated(
     directed: Director, monkeypatch: pytest.MonkeyPatch, terminating: bool, told: str
 ) -> None:
     """One that comes into service has a hook that ends, too."""
-    monkeypatch.setattr(Link, "wait", lambda self, hook: HookWait(0.0, 3600.0))
+    monkeypatch.setattr(Link, "get_hook_wait_period", lambda self, hook: HookWaitPeriod(0.0, 3600.0))
     (node,) = directed.grow(1)
     assert node.last is not None and node.last.observation is not None
-    assert hooks.deadline(node.world, "hook", node.last.observation._replace(terminating=terminating)) == told
+    assert (
+        lifecycle_hooks.describe_termination_deadline(node.world, "hook", node.last.observation._replace(terminating=terminating))
+        == told
+    )

@@ -7,7 +7,7 @@ import pytest
 from tests.lab.sim.director import Director
 from tests.lab.sim.files import REWOUND, NodeDisk
 from tests.lab.sim.node import Node
-from zkboot.loop.turn import plan
+from zkboot.loop.cycle import plan_cycle
 from zkboot.model import BackupSummary, Configuration, ReportedState
 from zkboot.policy import data_loss
 from zkboot.policy.cluster_view import ClusterView
@@ -44,7 +44,7 @@ def test_a_seed_ends_the_sessions_once_although_its_power_is_cut(directed: Direc
 
 
 def test_the_ledger_notices_clients_that_are_not_told(directed: Director, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(NodeDisk, "rewind", lambda self, epoch: "")
+    monkeypatch.setattr(NodeDisk, "expire_sessions_and_skip_sequences", lambda self, epoch: "")
     for node in behind(directed)[1:]:
         directed.sim.fleet.terminate(node.machine)
     with pytest.raises(AssertionError, match="clients keep their sessions"):
@@ -189,7 +189,7 @@ def test_the_proof_counts_for_the_restore_that_answers_a_halt(
     shut_down(directed, *old)
     directed.wait(lambda: sim.living() and all("loses no write" in node.said for node in sim.living()), "the halt")
     node = sim.living()[0]
-    seen = plan(node.world, node.settings).observation
+    seen = plan_cycle(node.world, node.settings).observation
     assert seen is not None and isinstance(seen.backup, BackupSummary)
     end = seen.backup
     assert not data_loss.backup_is_lossless(ClusterView(seen), end._replace(identity=end.identity._replace(cluster_id="another")))

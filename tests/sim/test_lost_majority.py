@@ -9,7 +9,7 @@ from tests.lab.sim.director import Director, Hold
 from tests.lab.sim.node import Link, Node
 from tests.sim.shared import leader_last
 from zkboot.model import Role
-from zkboot.node_protocols import Peer
+from zkboot.node_protocols import ServerStats
 
 
 def test_who_seeded_once_and_has_joined_since_keeps_its_promise(directed: Director) -> None:
@@ -201,15 +201,15 @@ def test_the_last_living_member_waits_for_nobody(directed: Director) -> None:
 
 def test_the_servers_of_terminated_members_are_not_asked(directed: Director, monkeypatch: pytest.MonkeyPatch) -> None:
     """They cannot answer, and each turn would wait a second for them."""
-    asked, ask = set[str](), Link.ask
+    asked, ask = set[str](), Link.query_stats
 
-    def noted(link: Link, addresses: frozenset[str]) -> dict[str, Peer | None]:
+    def noted(link: Link, addresses: frozenset[str]) -> dict[str, ServerStats | None]:
         asked.update(addresses)
         return ask(link, addresses)
 
     last, *others = directed.grow(3)
     directed.terminate(*others)
-    monkeypatch.setattr(Link, "ask", noted)
+    monkeypatch.setattr(Link, "query_stats", noted)
     directed.wait(lambda: directed.record().generation == 2, "the last member goes on")
     assert asked == {last.address}
 

@@ -11,7 +11,7 @@ from tests.lab.sim.simulation import Simulation
 from tests.sim.shared import leader_last, to_the_last_one
 from zkboot.model import ReportedState
 from zkboot.operator import commands
-from zkboot.record import documents
+from zkboot.record import json_format
 from zkboot.record import store as records
 
 
@@ -39,10 +39,10 @@ def test_an_old_record_stops_nobody_where_addresses_were_given_again(directed: D
     """The record has the ids and addresses of the serving members, but names terminated instances."""
     sim, key = directed.sim, records.record_key("c")
     directed.grow(3)
-    record, etag = records.read(sim.bucket, "c") or pytest.fail("no record")
+    record, etag = records.read_record(sim.bucket, "c") or pytest.fail("no record")
     others = {i: claim._replace(instance_id=f"{claim.instance_id}-before") for i, claim in record.members.items()}
     sim.ledger.records.clear()
-    sim.bucket.put(key, documents.record_to_json(record._replace(members=others, seed="i-before")), etag)
+    sim.bucket.put(key, json_format.record_to_json(record._replace(members=others, seed="i-before")), etag)
     directed.run(60)
     assert directed.record().generation == 1, "\n".join(sim.story[-40:])
     directed.ends_well()
@@ -184,7 +184,7 @@ def test_a_command_tells_of_data_that_came_back_while_it_waited(directed: Direct
     directed.wait(lambda: directed.finds_too_few(old), "it finds too few")
     still = directed.reach(slow, "disk read")
     sim.command(
-        old, "reseed", lambda: commands.replace(old.world, sim.settings, lambda t: said.append(t.sentence), "reseed", live=False)
+        old, "reseed", lambda: commands.replace(old.world, sim.settings, lambda t: said.append(t.message), "reseed", live=False)
     )
     directed.wait(lambda: back.said.startswith("operator command"), "the other has stopped for the command")
     directed.give_back_volumes(back)
@@ -210,7 +210,9 @@ def test_a_reseed_goes_on_from_the_disks_if_the_bucket_and_then_the_quorum_are_l
         directed.run(30)
         sim.type_in(nodes[1], "reseed")
         directed.run(10)
-        assert any(f"no report came from {nodes[0].id}" in line for line in sim.story) and not records.exists(sim.bucket, "c")
+        assert any(f"no report came from {nodes[0].id}" in line for line in sim.story) and not records.record_exists(
+            sim.bucket, "c"
+        )
     sim.boot(nodes[0])
     directed.run(60)
     (named,) = [node for node in nodes if f"`zkboot reseed` on {node.id} " in nodes[0].said]

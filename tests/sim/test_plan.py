@@ -6,9 +6,9 @@ import pytest
 
 from tests.lab.sim.backups import NodeBackups
 from tests.lab.sim.director import Director
-from zkboot.errors import HALTED
-from zkboot.loop import pause, repeat
-from zkboot.loop.turn import plan, say_nothing, turn
+from zkboot.errors import EXIT_HALTED
+from zkboot.loop import cycle_commands, pause
+from zkboot.loop.cycle import log_nothing, plan_cycle, run_cycle
 from zkboot.model import Action, ReportedState
 from zkboot.restore.seed_files import SeedDiskTooSmall
 
@@ -25,7 +25,7 @@ from zkboot.restore.seed_files import SeedDiskTooSmall
 def test_all_servers_are_stopped(directed: Director, paused: bool, disk: str, action: Action, said: str) -> None:
     node, *_ = nodes = directed.grow(3)
     if paused:
-        pause.begin(node.world, "c", 3600)
+        pause.begin_pause(node.world, "c", 3600)
     for each in nodes:
         directed.sim.ensemble.end(each.address, silent=False)
     node.files.damaged, node.files.torn = disk != "whole", disk == "torn"
@@ -33,11 +33,11 @@ def test_all_servers_are_stopped(directed: Director, paused: bool, disk: str, ac
     def stored() -> str:
         return repr((vars(node.files), directed.sim.bucket.list("")))
 
-    before, planned = stored(), plan(node.world, node.settings)
+    before, planned = stored(), plan_cycle(node.world, node.settings)
     assert stored() == before
-    made = turn(node.world, node.settings)
+    made = run_cycle(node.world, node.settings)
     assert planned.decision == made.decision and made.decision.action is (Action.WAIT if paused else action)
-    assert all(said in one.sentence and one.sentence.startswith("paused until") == paused for one in (planned, made))
+    assert all(said in one.message and one.message.startswith("paused until") == paused for one in (planned, made))
     changed = node.process() is not None or node.files.damaged != (disk != "whole")
     assert changed != paused
 
@@ -48,7 +48,7 @@ def test_a_halt_has_one_choice_a_line_for_the_operator_and_one_line_in_the_log(d
     directed.sim.ensemble.end(node.address, silent=False)
     node.wipe()
     directed.wait(lambda: node.said.startswith("halted"), "a halt")
-    head, *choices = plan(node.world, node.settings).sentence.splitlines()
+    head, *choices = plan_cycle(node.world, node.settings).message.splitlines()
     assert head.endswith("must choose:") and [line.split()[2] for line in choices] == ["restore", "create"]
     assert "\n" not in node.said
 
@@ -56,7 +56,7 @@ def test_a_halt_has_one_choice_a_line_for_the_operator_and_one_line_in_the_log(d
 def test_a_restore_that_does_not_fit_is_a_halt(directed: Director, monkeypatch: pytest.MonkeyPatch) -> None:
     (old,) = directed.grow(1)
     directed.back_up()
-    unpack, room, meanwhile = NodeBackups.unpack, list[bool](), list[bool]()
+    unpack, room, meanwhile = NodeBackups.download_to_quarantine, list[bool](), list[bool]()
 
     def if_it_fits(self: NodeBackups, *arguments: Any) -> None:
         if not room:
@@ -66,23 +66,25 @@ def test_a_restore_that_does_not_fit_is_a_halt(directed: Director, monkeypatch: 
         meanwhile.append("halted" in node.files.notes)
         unpack(self, *arguments)
 
-    monkeypatch.setattr(NodeBackups, "unpack", if_it_fits)
+    monkeypatch.setattr(NodeBackups, "download_to_quarantine", if_it_fits)
     directed.terminate(old)
     node = directed.another(1)
     directed.wait(lambda: node.said.startswith("halted: it needs"), "a halt")
-    planned = plan(node.world, node.settings)
-    assert planned.exit_code == HALTED and planned.sentence.startswith("halted: it needs 9 GiB")
+    planned = plan_cycle(node.world, node.settings)
+    assert planned.exit_code == EXIT_HALTED and planned.message.startswith("halted: it needs 9 GiB")
     room.append(True)
     directed.ends_well()
-    assert meanwhile == [False] and plan(node.world, node.settings).decision.action is Action.HEALTHY
+    assert meanwhile == [False] and plan_cycle(node.world, node.settings).decision.action is Action.HEALTHY
 
 
 def test_wait_reports_a_damaged_disk_and_starts_nothing(directed: Director) -> None:
     (node,) = directed.grow(1)
     directed.sim.ensemble.end(node.address, silent=False)
     node.files.damaged, codes = True, list[int]()
-    directed.sim.command(node, "wait", lambda: codes.append(repeat.wait(node.world, node.settings, say_nothing)))
+    directed.sim.command(
+        node, "wait", lambda: codes.append(cycle_commands.wait_for_instances(node.world, node.settings, log_nothing))
+    )
     directed.wait(lambda: codes, "its end")
-    seen = plan(node.world, node.settings).observation
+    seen = plan_cycle(node.world, node.settings).observation
     assert seen is not None and isinstance(seen.reports, dict)
     assert seen.reports[node.id].holds is ReportedState.STOPPED and node.process() is None

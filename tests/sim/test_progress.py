@@ -16,7 +16,7 @@ from tests.lab.sim.director import Director
 from tests.lab.sim.simulation import Simulation
 from tests.lab.sim.stories import create, members, wipe
 from tests.lab.sim.sweep import FAULTS, ends_well
-from zkboot.errors import Denied
+from zkboot.errors import AccessDenied
 from zkboot.model import GenerationState
 from zkboot.policy.terms import voter_count_for_capacity
 
@@ -129,14 +129,14 @@ def test_a_damaged_backup_is_given_up(survivors: int) -> None:
 
 
 def refused(*arguments: object) -> None:
-    raise Denied("kms:Decrypt: AccessDenied")
+    raise AccessDenied("kms:Decrypt: AccessDenied")
 
 
 def test_the_former_data_serves_again_if_a_restore_cannot_go_on(monkeypatch: pytest.MonkeyPatch) -> None:
     with ensemble(3) as sim:
         sim.backups.make(node := members(sim, 1)[0])
         sim.run(20.0)
-        monkeypatch.setattr(NodeBackups, "unpack", refused)
+        monkeypatch.setattr(NodeBackups, "download_to_quarantine", refused)
         sim.type_in(node, "restore", live=True, source=f"{sim.settings.backup.prefix}{sim.backups.made[0].about.name}")
         sim.run(30.0, lambda: not sim.leader())
         sim.settle()
@@ -155,7 +155,7 @@ def test_a_restore_of_newer_data_waits_for_its_backup(monkeypatch: pytest.Monkey
         for node in lost:
             sim.power_cut(node, 5.0)
             node.wipe()
-        monkeypatch.setattr(NodeBackups, "unpack", refused)
+        monkeypatch.setattr(NodeBackups, "download_to_quarantine", refused)
         sim.boot(behind)
         sim.run(5 * sim.settings.timing.start_limit)
         assert sim.ledger.record and (sim.ledger.record.generation, sim.ledger.record.state) == (2, GenerationState.RESTORING)

@@ -69,7 +69,7 @@ def catch_up(late: Director, other: Director) -> None:
 def test_each_region_restores_only_its_own_history(
     directed: Director, there: Director, seed: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(NodeBackups, "moved", lambda *_: "")  # as if the old region could not read its mark
+    monkeypatch.setattr(NodeBackups, "describe_move", lambda *_: "")  # as if the old region could not read its mark
     choose, regions = Random(seed), [directed, there]
     directed.grow(3)
     directed.back_up()
@@ -113,7 +113,7 @@ def test_the_source_is_marked_although_the_restore_is_completed_by_a_reseed(dire
 def test_an_ensemble_whose_data_went_on_elsewhere_begins_no_generation_by_itself(directed: Director, lost: int) -> None:
     members = directed.grow(3)
     directed.back_up()
-    with patch.object(NodeBackups, "moved", return_value="its data goes on elsewhere"):
+    with patch.object(NodeBackups, "describe_move", return_value="its data goes on elsewhere"):
         directed.terminate(*members[:lost])
         directed.sim.fleet.frozen = False
         living = directed.sim.living

@@ -8,7 +8,7 @@ from tests.sim.shared import leader_last, levels, replace_oldest, server
 from zkboot.errors import ZkbootError
 from zkboot.loop import pause
 from zkboot.model import Mode
-from zkboot.node_protocols import Peer
+from zkboot.node_protocols import ServerStats
 from zkboot.operator import restart
 from zkboot.record import store as records
 
@@ -52,7 +52,11 @@ def finished(d: Director) -> None:
 def switched(d: Director, level: int) -> None:
     d.wait(lambda: set(levels(d.sim).values()) == {level}, f"all have level {level}", 300)
     finished(d)
-    assert {node.world.tls.level() for node in d.sim.living()} == {claim.tls for claim in d.record().members.values()} == {level}
+    assert (
+        {node.world.tls.current_stage() for node in d.sim.living()}
+        == {claim.tls for claim in d.record().members.values()}
+        == {level}
+    )
 
 
 @pytest.mark.parametrize("nodes", [1, 2, 3, 6], indirect=True)
@@ -66,7 +70,7 @@ def test_each_restarts_once_and_the_leader_last(directed: Director, nodes: list[
 
 @pytest.mark.parametrize(("seconds", "said"), [(None, "one election and one snapshot"), (0.2, "about 2 s"), (11.5, "about 13 s")])
 def test_it_says_the_pause_beforehand_and_warns_of_a_long_one(seconds: float | None, said: str) -> None:
-    felt = restart.pause_of_writes([None, Peer(Mode.FOLLOWER, 1), Peer(Mode.LEADER, 1, snapshot_seconds=seconds)])
+    felt = restart.pause_of_writes([None, ServerStats(Mode.FOLLOWER, 1), ServerStats(Mode.LEADER, 1, snapshot_seconds=seconds)])
     assert said in felt and ("WARNING: clients may give up sessions of 13 s" in felt) == (seconds == 11.5)
 
 
@@ -84,7 +88,7 @@ def test_two_never_restart_at_once(directed: Director, nodes: list[Node], stoppe
 def test_it_waits_and_can_be_cancelled(directed: Director, nodes: list[Node], stopped: list[Node], why: str) -> None:
     typed(nodes[2])
     if why == "paused until":
-        pause.begin(nodes[2].world, "c", 3600)
+        pause.begin_pause(nodes[2].world, "c", 3600)
     else:
         directed.sim.power_off(nodes[1])
     directed.run(30)

@@ -69,7 +69,7 @@ def test_a_survivor_waits_while_it_is_unknown_what_the_bucket_has(directed: Dire
     directed.sim.power_off(behind)
     directed.run(SENDS)
     directed.terminate(*(node for node in members if node is not behind))
-    with patch.object(NodeBackups, "newest", side_effect=UnknownFact("s3:ListBucket: throttled")):
+    with patch.object(NodeBackups, "find_newest_restorable", side_effect=UnknownFact("s3:ListBucket: throttled")):
         directed.sim.boot(behind)
         directed.run(2 * SENDS)
         assert directed.record().generation == 1, behind.said

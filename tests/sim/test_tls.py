@@ -45,7 +45,7 @@ def test_a_seed_that_stopped_before_its_start_has_the_level_that_the_record_says
     seed = sim.nodes[directed.record().seed]
     boots_without_aws(directed, directed.reach(seed, "before configure"))
     directed.wait(lambda: seed.process() is not None, "the seed starts without the record")
-    assert levels(sim)[seed.id] == seed.world.tls.level() > 0
+    assert levels(sim)[seed.id] == seed.world.tls.current_stage() > 0
     directed.ends_well()
 
 

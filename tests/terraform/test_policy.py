@@ -119,19 +119,19 @@ def writes_its_secrets_once(found: Node) -> None:
     name = f"/zkboot/{CLUSTER}/{time.monotonic_ns()}"
     assert found.store.create_secret(name, "first")
     assert not found.store.create_secret(name, "second")
-    assert found.store.secret(name) == "first"
+    assert found.store.get_secret(name) == "first"
 
 
 def sees_the_group(found: Node) -> None:
-    assert found.autoscaling.describe(frozenset()).desired == 1
-    assert found.autoscaling.activity() == ""
-    assert found.autoscaling.wait("zkboot-launch")
+    assert found.autoscaling.describe_group(frozenset()).desired == 1
+    assert found.autoscaling.get_launch_failure_reason() == ""
+    assert found.autoscaling.get_hook_wait_period("zkboot-launch")
     assert node_metadata(found.settings)._group_of(found.machine.instance_id) == "zk"
 
 
 def completes_its_hooks(found: Node) -> None:
-    found.autoscaling.heartbeat("zkboot-launch")
-    found.autoscaling.complete("zkboot-launch")
+    found.autoscaling.send_hook_heartbeat("zkboot-launch")
+    found.autoscaling.complete_hook("zkboot-launch")
 
 
 def sets_its_health(found: Node) -> None:

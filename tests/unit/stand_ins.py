@@ -4,8 +4,8 @@ from itertools import count
 
 from tests.lab.stream import Bucket
 from zkboot.backup.store import ObjectListing
-from zkboot.errors import Stale
-from zkboot.world import Stored
+from zkboot.errors import StaleState
+from zkboot.world import StoredObject
 
 
 class TimedBucket(Bucket):
@@ -40,20 +40,20 @@ class Upload:
 
 
 class ControlStore:
-    """The record and the leases, changed by compare-and-set. See `zkboot.world.Store`."""
+    """The record and the leases, changed by compare-and-set. See `zkboot.world.StateStore`."""
 
     def __init__(self) -> None:
-        self.objects: dict[str, Stored] = {}
+        self.objects: dict[str, StoredObject] = {}
         self.etags = map(str, count(1))
 
-    def get(self, key: str, listed: object = None) -> Stored | None:
+    def get(self, key: str, listing_entry: object = None) -> StoredObject | None:
         return self.objects.get(key)
 
-    def put(self, key: str, body: bytes, match: str | None) -> str:
-        if match != (self.objects[key].etag if key in self.objects else None):
-            raise Stale(f"{key} has changed")
-        self.objects[key] = Stored(body, next(self.etags), 0.0, 0.0)
+    def put(self, key: str, body: bytes, if_match: str | None) -> str:
+        if if_match != (self.objects[key].etag if key in self.objects else None):
+            raise StaleState(f"{key} has changed")
+        self.objects[key] = StoredObject(body, next(self.etags), 0.0, 0.0)
         return self.objects[key].etag
 
-    def secret(self, name: str) -> None:
+    def get_secret(self, name: str) -> None:
         return None

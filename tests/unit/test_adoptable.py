@@ -13,7 +13,7 @@ from zkboot.loop import quorum_discovery
 from zkboot.migrate import adoption_checks
 from zkboot.migrate.former_settings import SettingsComparison, compare_settings, format_as_terraform, format_as_toml
 from zkboot.model import ClusterScope, Configuration, Disk, DiskState, LocalNode, Mode, Server, Unknown
-from zkboot.node_protocols import Peer
+from zkboot.node_protocols import ServerStats
 from zkboot.settings.keys import Aws, Node, Settings, Zookeeper
 from zkboot.zookeeper.config import zoo_cfg
 from zkboot.zookeeper.protocol import client_session
@@ -156,5 +156,5 @@ def _no_node(timeout: float) -> None:
 def test_a_leader_that_refuses_its_figures_is_not_taken_for_none() -> None:
     me = LocalNode("i-1", "10.0.0.1", "eu-west-1a", ClusterScope("1", "eu-west-1", "vpc-1", "zk"))
     world = SimpleNamespace()  # the function uses nothing of it here
-    quorum, _ = quorum_discovery.find_quorum(world, me, Disk(DiskState.EMPTY), None, {"10.0.0.2": Peer(Mode.LEADER, 7)})  # type: ignore[arg-type]
+    quorum, _ = quorum_discovery.find_quorum(world, me, Disk(DiskState.EMPTY), None, {"10.0.0.2": ServerStats(Mode.LEADER, 7)})  # type: ignore[arg-type]
     assert isinstance(quorum, Unknown) and "10.0.0.2 refuses `mntr`" in quorum.why

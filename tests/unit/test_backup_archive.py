@@ -21,7 +21,7 @@ from zkboot.backup.gzip_stream import FAST_ZLIB, GzipLibrary
 from zkboot.backup.manifest import Manifest
 from zkboot.backup.sequence_verifier import HashingReader, SequenceVerifier
 from zkboot.backup.tarball import StreamHasher
-from zkboot.errors import Damaged, NewerSchema, UnknownFact
+from zkboot.errors import DamagedData, NewerSchema, UnknownFact
 from zkboot.zookeeper.file_formats import txnlog
 
 LARGEST = 2 << 20
@@ -69,7 +69,7 @@ def check(manifest: Manifest, body: bytes, library: GzipLibrary = zlib) -> dict[
 
 def test_how_long_a_record_may_be_is_said_by_the_manifest_and_not_by_the_reader(data: Path) -> None:
     manifest, body = written(data, wanted=11)
-    with pytest.raises(Damaged, match=r"a record of \d+ bytes \(at most 16 are possible\)"):
+    with pytest.raises(DamagedData, match=r"a record of \d+ bytes \(at most 16 are possible\)"):
         check(manifest._replace(largest=16), body)
 
 
@@ -136,13 +136,13 @@ def test_no_folder_at_all(tmp_path: Path) -> None:
 
 def test_a_missing_log_is_a_gap(data: Path) -> None:
     write_log(data, [14])
-    with pytest.raises(Damaged, match=r"log\.e, offset 16: transaction 0xe follows 0xb: those between are missing"):
+    with pytest.raises(DamagedData, match=r"log\.e, offset 16: transaction 0xe follows 0xb: those between are missing"):
         written(data)
 
 
 def test_the_logs_must_reach_what_the_snapshot_may_hold(data: Path) -> None:
     write_snapshot(data, 8, fuzzy_end=20)
-    with pytest.raises(Damaged, match="the snapshot reaches into 0x14, the logs end with 0xb"):
+    with pytest.raises(DamagedData, match="the snapshot reaches into 0x14, the logs end with 0xb"):
         written(data)
 
 
@@ -152,7 +152,7 @@ def test_a_broken_record_is_named(data: Path, monkeypatch: pytest.MonkeyPatch) -
         path = data / name
         good = path.read_bytes()
         path.write_bytes(good[:40] + bytes([good[40] ^ 1]) + good[41:])
-        with pytest.raises(Damaged, match=rf"{name}, offset 16: a record fails its checksum"):
+        with pytest.raises(DamagedData, match=rf"{name}, offset 16: a record fails its checksum"):
             written(data)
         path.write_bytes(good)
 
@@ -165,7 +165,7 @@ def test_nobody_takes_what_lies_before_a_broken_record_for_all(data: Path, monke
     good = path.read_bytes()
     path.write_bytes(good[: second + 20] + bytes([good[second + 20] ^ 1]) + good[second + 21 :])
     for wanted in (-1, 11):
-        with pytest.raises(Damaged, match=rf"log\.9, offset {second}: a record fails its checksum"):
+        with pytest.raises(DamagedData, match=rf"log\.9, offset {second}: a record fails its checksum"):
             written(data, wanted)
     assert written(data, wanted=9)[0].last == 9, "where a quorum serves, what it had at the beginning will do"
 
@@ -191,7 +191,7 @@ def test_files_that_are_purged_after_the_survey_are_copied_all_the_same(data: Pa
 def test_a_log_truncated_after_the_survey_is_no_backup(data: Path) -> None:
     with file_selection.open_consistent_files(source(data), 11) as found:
         os.truncate(data / "log.9", 60)
-        with pytest.raises(Damaged, match=r"version-2/log\.9, offset \d+: cut short"):
+        with pytest.raises(DamagedData, match=r"version-2/log\.9, offset \d+: cut short"):
             send(found)
 
 
@@ -199,7 +199,7 @@ def test_a_log_rewritten_after_the_survey_is_no_backup(data: Path) -> None:
     with file_selection.open_consistent_files(source(data), 11) as found:
         body = (data / "log.9").read_bytes()
         (data / "log.9").write_bytes(body[:50] + b"??" + body[52:])
-        with pytest.raises(Damaged, match=r"version-2/log\.9, offset 16: a record fails its checksum"):
+        with pytest.raises(DamagedData, match=r"version-2/log\.9, offset 16: a record fails its checksum"):
             send(found)
 
 
@@ -236,7 +236,7 @@ def whole(data: Path) -> Iterator[tuple[Manifest, bytes]]:
 def test_a_wrong_byte_anywhere_is_found_with_its_offset(whole: tuple[Manifest, bytes], monkeypatch: pytest.MonkeyPatch) -> None:
     manifest, body = whole
     for at in range(len(body)):
-        with pytest.raises(Damaged, match=rf"^{NAME}\.tar\.gz, offset 0: the {len(body)} bytes from here fail their SHA-256"):
+        with pytest.raises(DamagedData, match=rf"^{NAME}\.tar\.gz, offset 0: the {len(body)} bytes from here fail their SHA-256"):
             check(manifest, body[:at] + bytes([body[at] ^ 0x10]) + body[at + 1 :])
 
 
@@ -249,20 +249,20 @@ def test_the_piece_is_named(whole: tuple[Manifest, bytes], monkeypatch: pytest.M
     size, sha256, pieces = sums.finish()
     manifest = manifest._replace(size=size, sha256=sha256, pieces=pieces)
     check(manifest, body)
-    with pytest.raises(Damaged, match="offset 128: the 64 bytes from here fail"):
+    with pytest.raises(DamagedData, match="offset 128: the 64 bytes from here fail"):
         check(manifest, body[:150] + b"?" + body[151:])
 
 
 @pytest.mark.parametrize("cut", [0, 1, 10, -1])
 def test_a_truncated_archive(whole: tuple[Manifest, bytes], cut: int) -> None:
     manifest, body = whole
-    with pytest.raises(Damaged, match=rf"offset {len(body[:cut])}: the archive (ends|is shorter)"):
+    with pytest.raises(DamagedData, match=rf"offset {len(body[:cut])}: the archive (ends|is shorter)"):
         check(manifest, body[:cut])
 
 
 def test_a_longer_archive(whole: tuple[Manifest, bytes]) -> None:
     manifest, body = whole
-    with pytest.raises(Damaged, match=rf"offset {len(body)}: the archive is shorter or longer"):
+    with pytest.raises(DamagedData, match=rf"offset {len(body)}: the archive is shorter or longer"):
         check(manifest, body + b"x")
 
 
@@ -290,7 +290,7 @@ def test_bytes_in_the_padding_behind_a_file_are_damage(whole: tuple[Manifest, by
     manifest, body = whole
     plain = bytearray(gzip.decompress(body))
     plain[tarfile.BLOCKSIZE + manifest.files[0].size] = 1
-    with pytest.raises(Damaged, match="bytes after its end"):
+    with pytest.raises(DamagedData, match="bytes after its end"):
         check(*resealed(manifest, gzip.compress(plain)))
 
 
@@ -303,10 +303,10 @@ def test_a_second_snapshot_and_a_cut_log_are_damage_whatever_their_checksums(tmp
 
     snapshot, log = write_snapshot(tmp_path, 0), write_log(tmp_path, [1, 2], padding=0)
     verify(snapshot, log)
-    with pytest.raises(Damaged, match="a second snapshot"):
+    with pytest.raises(DamagedData, match="a second snapshot"):
         verify(snapshot, snapshot)
     log.write_bytes(log.read_bytes()[:-5])
-    with pytest.raises(Damaged, match="no whole record"):
+    with pytest.raises(DamagedData, match="no whole record"):
         verify(snapshot, log)
 
 
@@ -334,7 +334,7 @@ def test_what_the_manifest_does_not_name_is_refused_before_a_byte_is_kept(
     manifest = whole[0]
     kept: list[str] = []
     forgery, body = forged(manifest, (about, b""))
-    with pytest.raises(Damaged, match=rf"{NAME}\.tar\.gz: holds "):
+    with pytest.raises(DamagedData, match=rf"{NAME}\.tar\.gz: holds "):
         tarball.verify_tarball(forgery, iter([body]), lambda path, data: kept.append(path))
     assert not kept
 
@@ -343,7 +343,7 @@ def test_a_bomb_is_not_unpacked(whole: tuple[Manifest, bytes], data: Path) -> No
     manifest = whole[0]
     snapshot = (data / "snapshot.6").read_bytes()
     forgery, body = forged(manifest, (member("version-2/snapshot.6"), snapshot + bytes(50 << 20)))
-    with pytest.raises(Damaged, match=f"holds 'version-2/snapshot.6' \\({len(snapshot) + (50 << 20)} bytes\\) where"):
+    with pytest.raises(DamagedData, match=f"holds 'version-2/snapshot.6' \\({len(snapshot) + (50 << 20)} bytes\\) where"):
         check(forgery, body)
 
 
@@ -351,18 +351,18 @@ def test_a_file_replaced_by_a_whole_one_is_found(whole: tuple[Manifest, bytes], 
     manifest = whole[0]
     other = write_snapshot(data.parent / "other", 6, fuzzy_end=7, data=b"atad").read_bytes()
     forgery, body = forged(manifest, (member("version-2/snapshot.6"), other))
-    with pytest.raises(Damaged, match=r"version-2/snapshot\.6: its SHA-256 is"):
+    with pytest.raises(DamagedData, match=r"version-2/snapshot\.6: its SHA-256 is"):
         check(forgery, body)
 
 
 @pytest.mark.parametrize("library", [zlib, FAST_ZLIB])
 def test_what_is_no_gzip(whole: tuple[Manifest, bytes], library: GzipLibrary) -> None:
     manifest = whole[0]
-    with pytest.raises(Damaged, match="not gzip data"):
+    with pytest.raises(DamagedData, match="not gzip data"):
         check(*resealed(manifest, b"no gzip at all"), library)
-    with pytest.raises(Damaged, match="more bytes after the end of its gzip data"):
+    with pytest.raises(DamagedData, match="more bytes after the end of its gzip data"):
         check(*resealed(manifest, whole[1] + b"more"), library)
-    with pytest.raises(Damaged, match="ends before its gzip data do"):
+    with pytest.raises(DamagedData, match="ends before its gzip data do"):
         check(*resealed(manifest, whole[1][:-1]), library)
 
 
@@ -381,7 +381,7 @@ def test_whatever_somebody_puts_there_is_whole_or_damaged(whole: tuple[Manifest,
     forgery, changed = resealed(manifest, gzip.compress(bytes(plain)))
     try:
         kept = check(forgery, changed, data.draw(st.sampled_from([zlib, FAST_ZLIB])))
-    except Damaged as damage:
+    except DamagedData as damage:
         assert str(damage).startswith(f"{NAME}.tar.gz")
     else:
         assert kept == check(manifest, body)
@@ -393,16 +393,16 @@ def test_whatever_somebody_puts_there_is_whole_or_damaged(whole: tuple[Manifest,
 def test_a_manifest_that_cannot_be_read_is_named(whole: tuple[Manifest, bytes]) -> None:
     key = f"backups/a/{NAME}.manifest.json"
     good = manifests.serialize_manifest(whole[0])
-    with pytest.raises(Damaged, match=f"{key}: not JSON"):
+    with pytest.raises(DamagedData, match=f"{key}: not JSON"):
         manifests.parse_manifest(good[:-5], key)
-    with pytest.raises(Damaged, match=f"{key}: not JSON"):
+    with pytest.raises(DamagedData, match=f"{key}: not JSON"):
         manifests.parse_manifest(b"[" * 100_000, key)
     with pytest.raises(NewerSchema, match="has schema 2, newer"):
         manifests.parse_manifest(good.replace(b'"schema": 1', b'"schema": 2'), key)
-    with pytest.raises(Damaged, match="the manifest of another backup"):
+    with pytest.raises(DamagedData, match="the manifest of another backup"):
         manifests.parse_manifest(good, "backups/a/20200101T000000Z.manifest.json")
     for old, new in ((b"version-2/log.1", b"../../x/log.1"), (b'"0xb"', b'"b"'), (b'"generation": 1', b'"generation": -1')):
-        with pytest.raises(Damaged, match="not a manifest of schema 1"):
+        with pytest.raises(DamagedData, match="not a manifest of schema 1"):
             manifests.parse_manifest(good.replace(old, new), key)
 
 
@@ -424,7 +424,7 @@ def test_files_that_come_twice_or_out_of_order_are_no_manifest(whole: tuple[Mani
         (snapshot, second, first),
         (first, snapshot),
     ):
-        with pytest.raises(Damaged, match="not a manifest of schema 1: files must be a snapshot and then"):
+        with pytest.raises(DamagedData, match="not a manifest of schema 1: files must be a snapshot and then"):
             manifests.parse_manifest(manifests.serialize_manifest(good._replace(files=files)), key)
 
 
@@ -438,7 +438,7 @@ def test_a_broken_record_in_an_older_log_is_damage_although_the_next_log_begins_
     older = write_log(tmp_path, range(1, 6))
     older.write_bytes(older.read_bytes().replace(record(4), record(4).replace(b"transaction", b"transgressn")))
     write_log(tmp_path, [(1 << 32) + 1])
-    with pytest.raises(Damaged, match=older.name):
+    with pytest.raises(DamagedData, match=older.name):
         written(tmp_path, wanted=2)
 
 

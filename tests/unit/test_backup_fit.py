@@ -6,7 +6,7 @@ import pytest
 
 from tests.unit.backups import manifest_of
 from zkboot.backup.sequence_verifier import has_extended_types, require_compatible_settings
-from zkboot.errors import Unfit
+from zkboot.errors import IncompatibleSettings
 from zkboot.settings.keys import Aws, Settings, Zookeeper
 
 WITH, WITHOUT = (f"-Dzookeeper.extendedTypesEnabled={value}" for value in ("true", "false"))
@@ -30,7 +30,7 @@ def test_znodes_with_a_time_to_live_go_only_where_they_are_kept(zookeeper: dict[
     if known:
         require_compatible_settings(plain._replace(extended_types=True), settings)
     else:
-        with pytest.raises(Unfit, match=r"Set zookeeper\.extra\.extendedTypesEnabled = true on every node"):
+        with pytest.raises(IncompatibleSettings, match=r"Set zookeeper\.extra\.extendedTypesEnabled = true on every node"):
             require_compatible_settings(plain._replace(extended_types=True), settings)
 
 
@@ -38,9 +38,9 @@ def test_znodes_with_a_time_to_live_go_only_where_they_are_kept(zookeeper: dict[
 def test_the_setting_is_named_with_which_a_server_loads_the_longest_record(record: int) -> None:
     manifest = manifest_of(EMPTY | {"largest": record})
     settings = Settings("demo", Aws("bucket"))
-    with pytest.raises(Unfit, match=r"Set zookeeper\.jute_maxbuffer = \d+ or more") as raised:
+    with pytest.raises(IncompatibleSettings, match=r"Set zookeeper\.jute_maxbuffer = \d+ or more") as raised:
         require_compatible_settings(manifest, settings)
     least = int(str(raised.value).partition("jute_maxbuffer = ")[2].split()[0])
     require_compatible_settings(manifest, settings._replace(zookeeper=Zookeeper(jute_maxbuffer=least)))
-    with pytest.raises(Unfit):
+    with pytest.raises(IncompatibleSettings):
         require_compatible_settings(manifest, settings._replace(zookeeper=Zookeeper(jute_maxbuffer=least - 1)))

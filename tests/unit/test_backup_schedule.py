@@ -14,7 +14,7 @@ from zkboot.errors import UnknownFact, UsageError
 from zkboot.model import Quorum
 from zkboot.settings.keys import Aws, Settings
 from zkboot.upkeep import due_checks, lease, schedule
-from zkboot.world import HookWait, Stored
+from zkboot.world import HookWaitPeriod, StoredObject
 
 DAY = 86_400.0
 NAME = "20261122T104700Z"
@@ -168,8 +168,8 @@ def test_a_backup_that_was_never_read_back_is_noticed_a_look_later() -> None:
     assert not schedule.is_verification_overdue(listed(BEGAN + DAY, manifest, verified))
 
 
-def stored(holder: str, age: float) -> Stored:
-    return Stored(f'{{"schema": 1, "holder": "{holder}", "nonce": "n"}}'.encode(), "e", 1000.0, 1000.0 + age)
+def stored(holder: str, age: float) -> StoredObject:
+    return StoredObject(f'{{"schema": 1, "holder": "{holder}", "nonce": "n"}}'.encode(), "e", 1000.0, 1000.0 + age)
 
 
 def test_a_lease_is_free_when_nobody_renews_it() -> None:
@@ -180,17 +180,17 @@ def test_a_lease_is_free_when_nobody_renews_it() -> None:
     assert not lease.can_acquire_lease(stored("i-2", lease.LEASE_TTL_SECONDS), "i-1")
     assert lease.can_acquire_lease(stored("i-2", lease.LEASE_TTL_SECONDS + 1), "i-1")
     with pytest.raises(UnknownFact, match="delete this object"):
-        lease.can_acquire_lease(Stored(b"[]", "e", 0, 0), "i-1")
+        lease.can_acquire_lease(StoredObject(b"[]", "e", 0, 0), "i-1")
 
 
 @pytest.mark.parametrize(("waits", "kept"), [(None, False), (60.0, False), (1201.0, True), ("unknown", True)])
 def test_whoever_leaves_within_minutes_makes_no_backup(waits: float | str | None, kept: bool) -> None:
     """A node that must wait longer does make a backup, because AWS terminates it together with its data."""
 
-    def wait(hook: str) -> HookWait | None:
+    def wait(hook: str) -> HookWaitPeriod | None:
         if isinstance(waits, str):
             raise UnknownFact(waits)
-        return None if waits is None else HookWait(BEGAN - waits, BEGAN + DAY)
+        return None if waits is None else HookWaitPeriod(BEGAN - waits, BEGAN + DAY)
 
     world: Any = SimpleNamespace(group=SimpleNamespace(wait=wait))
     assert due_checks.is_termination_stalled(world, Settings("orders", Aws(bucket="b")), BEGAN) is kept

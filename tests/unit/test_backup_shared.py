@@ -214,7 +214,7 @@ def test_a_rehearsal_in_the_bucket_of_copies_deletes_nothing_of_production(
     own_old = "20261122T140000Z"
     shelf: Any = Shelf([*BOTH, (own_old, "us")])
     record = SimpleNamespace(cluster_id="us", intent=None, state=None), ""
-    monkeypatch.setattr(prune.records, "read", lambda *_: record if recorded else None)
+    monkeypatch.setattr(prune.records, "read_record", lambda *_: record if recorded else None)
     if stream == "on":  # of production, and of a cluster whose first backup has not arrived
         shelf.objects |= {
             segments.build_segment_key("streams/orders/", ClusterIdentity(whose, 1), 1, 2, 1): b"" for whose in ("eu", "young")
@@ -239,7 +239,7 @@ def test_older_imports_are_deleted_unless_they_may_be_another_clusters(
     shelf: Any = Shelf([(OLD, "imported"), (EU, "imported"), (US, "us")])
     for key in (f"{PREFIX}{name}{MANIFEST_SUFFIX}" for name in (OLD, EU)):
         shelf.objects[key] = shelf.objects[key].replace(b'"hot"', b'"import"')
-    monkeypatch.setattr(prune.records, "read", lambda *_: (SimpleNamespace(cluster_id="us", intent=None, state=None), ""))
+    monkeypatch.setattr(prune.records, "read_record", lambda *_: (SimpleNamespace(cluster_id="us", intent=None, state=None), ""))
     strict = settings._replace(backup=settings.backup._replace(keep_count=1, keep_days=0))
     world: Any = SimpleNamespace(store=None)
     assert prune.plan_prune(world, repository(shelf, PREFIX), strict).backups_to_delete == (OLD,)
@@ -271,7 +271,7 @@ def test_an_old_backup_is_kept_while_a_restore_needs_it(
     settings: Settings, monkeypatch: pytest.MonkeyPatch, intent: Intent | None, state: GenerationState, deleted: tuple[str, ...]
 ) -> None:
     record = SimpleNamespace(cluster_id="eu", intent=intent, state=state, source=PREFIX + OLD)
-    monkeypatch.setattr(prune.records, "read", lambda *_: (record, ""))
+    monkeypatch.setattr(prune.records, "read_record", lambda *_: (record, ""))
     strict = settings._replace(backup=settings.backup._replace(keep_count=1, keep_days=0))
     world: Any = SimpleNamespace(store=None)
     assert prune.plan_prune(world, repository(Shelf(BOTH[:2]), PREFIX), strict).backups_to_delete == deleted

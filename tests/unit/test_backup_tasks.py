@@ -16,8 +16,8 @@ from tests.unit.backups import quorum
 from tests.unit.stand_ins import ControlStore, TimedBucket
 from zkboot.backup import age_file
 from zkboot.backup.manifest import TARBALL_SUFFIX, VERIFIED_SUFFIX
-from zkboot.errors import Damaged, UnknownFact
-from zkboot.loop import observe
+from zkboot.errors import DamagedData, UnknownFact
+from zkboot.loop import fact_gathering
 from zkboot.model import ClusterIdentity, ClusterScope, LocalNode, Mode, ProbeResult, QuarantineEntry, Quorum
 from zkboot.settings.keys import Aws, Backup, Node, Settings
 from zkboot.stream.buckets import BackupBuckets
@@ -99,7 +99,7 @@ class Member:
 @pytest.fixture
 def member(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Member:
     made = Member(tmp_path)
-    monkeypatch.setattr(observe, "find_quorum", lambda *_: (made.quorum, None))
+    monkeypatch.setattr(fact_gathering, "find_quorum", lambda *_: (made.quorum, None))
     monkeypatch.setattr(os, "fsync", lambda _: None)
     return made
 
@@ -185,7 +185,7 @@ def test_a_backup_that_turns_out_damaged_is_marked_and_holds_up_no_later_copy(me
     first, second = member.buckets
     older, newer = (entry.name for entry in first.list_backups().entries)
     member.bucket.objects[first.object_key(newer, TARBALL_SUFFIX)] += b"?"
-    with pytest.raises(Damaged):
+    with pytest.raises(DamagedData):
         backup_copies.copy_missing_backups(first, second, "i-1", lambda: None, member.said.append)
     backup_copies.copy_missing_backups(first, second, "i-1", lambda: None, member.said.append)
     assert [entry.name for entry in second.list_backups().entries if entry.is_restorable] == [older]
@@ -209,8 +209,8 @@ def test_the_first_backup_of_a_generation_waits_for_the_lease_but_not_forever(me
 
 def test_a_lease_that_another_node_has_overwritten_at_once_is_not_held() -> None:
     class Overtaken(ControlStore):
-        def put(self, key: str, body: bytes, match: str | None) -> str:
-            etag = super().put(key, body, match)
+        def put(self, key: str, body: bytes, if_match: str | None) -> str:
+            etag = super().put(key, body, if_match)
             super().put(key, b'{"holder": "i-2"}', etag)
             return etag
 
@@ -223,12 +223,12 @@ def test_a_lease_is_renewed_again_after_a_renewal_has_failed(monkeypatch: pytest
     calls, renewed = iter(["take", "fail"]), threading.Event()
 
     class Flaky(ControlStore):
-        def put(self, key: str, body: bytes, match: str | None) -> str:
+        def put(self, key: str, body: bytes, if_match: str | None) -> str:
             if (call := next(calls, "renew")) == "fail":
                 raise UnknownFact("timeout")
             if call == "renew":
                 renewed.set()
-            return super().put(key, body, match)
+            return super().put(key, body, if_match)
 
     with lease.hold_lease(Flaky(), "test", "i-1"):
         assert renewed.wait(30)

@@ -5,7 +5,7 @@ from typing import Any, cast
 
 import pytest
 
-from zkboot.actions.members import abandon
+from zkboot.actions.membership_changes import abandon_launch_hook
 from zkboot.model import Action, Decision, Group, Instance
 from zkboot.policy.terms import is_canary
 
@@ -52,5 +52,5 @@ def test_one_that_is_given_up_says_why_before_it_ends(waits: bool) -> None:
         settings=SimpleNamespace(aws=SimpleNamespace(launch_hook="launch")),
         world=SimpleNamespace(group=group),
     )
-    assert ("correct aws.launch_hook" in abandon(cast(Any, context))) is not waits
+    assert ("correct aws.launch_hook" in abandon_launch_hook(cast(Any, context))) is not waits
     assert said == ["a third image", "launch ends"]

@@ -22,10 +22,10 @@ from zkboot.cli import boot_result, bucket, parser
 from zkboot.errors import Halted, UnknownFact, UsageError, ZkbootError
 from zkboot.host.clock import NodeClock
 from zkboot.legacy import commands as compat
-from zkboot.loop import repeat
-from zkboot.loop.lock import Busy, node_lock, wanted
-from zkboot.loop.say import Say, as_json, as_text
-from zkboot.loop.turn import Turn
+from zkboot.loop import cycle_commands
+from zkboot.loop.cycle import CycleResult
+from zkboot.loop.cycle_log import DeduplicatingLogger, format_json_line, format_text_line
+from zkboot.loop.lock import NodeLockBusy, hold_node_lock, is_lock_awaited
 from zkboot.model import Action, Decision
 from zkboot.restore import planning
 from zkboot.settings.keys import Aws, Settings
@@ -315,17 +315,17 @@ class Resting(NodeClock):
 
 def test_a_second_zkboot_ends_at_once_or_waits_and_names_the_first(tmp_path: Path) -> None:
     said: list[str] = []
-    with node_lock(str(tmp_path), 0, said.append, NodeClock()):
+    with hold_node_lock(str(tmp_path), 0, said.append, NodeClock()):
         with (
-            pytest.raises(Busy, match=rf"another zkboot \(pid {os.getpid()}\) is running") as busy,
-            node_lock(str(tmp_path), 0, said.append, NodeClock()),
+            pytest.raises(NodeLockBusy, match=rf"another zkboot \(pid {os.getpid()}\) is running") as busy,
+            hold_node_lock(str(tmp_path), 0, said.append, NodeClock()),
         ):
             pass
         assert busy.value.exit_code == 3 and said == []
-        with pytest.raises(Busy), node_lock(str(tmp_path), 0.1, said.append, Resting()):
+        with pytest.raises(NodeLockBusy), hold_node_lock(str(tmp_path), 0.1, said.append, Resting()):
             pass
         assert said == [f"waiting: another zkboot (pid {os.getpid()}) is running on this node"]
-    with node_lock(str(tmp_path), 0, said.append, NodeClock()):
+    with hold_node_lock(str(tmp_path), 0, said.append, NodeClock()):
         pass
 
 
@@ -335,21 +335,21 @@ def test_recovery_gives_way_to_what_a_person_has_typed(tmp_path: Path, monkeypat
     class Watching(Resting):
         def sleep(self, seconds: float) -> None:
             super().sleep(seconds)
-            seen.append(wanted(str(tmp_path)))
+            seen.append(is_lock_awaited(str(tmp_path)))
 
     seen: list[bool] = []
-    with node_lock(str(tmp_path), 0, print, NodeClock()):
-        assert not wanted(str(tmp_path))
-        with pytest.raises(Busy), node_lock(str(tmp_path), 1, print, Watching()):
+    with hold_node_lock(str(tmp_path), 0, print, NodeClock()):
+        assert not is_lock_awaited(str(tmp_path))
+        with pytest.raises(NodeLockBusy), hold_node_lock(str(tmp_path), 1, print, Watching()):
             pass
-        assert seen and all(seen) and not wanted(str(tmp_path))
+        assert seen and all(seen) and not is_lock_awaited(str(tmp_path))
 
-    halted = Turn(None, Decision(row=12, action=Action.HALT, reason=""), "halted")
-    monkeypatch.setattr(repeat, "turn", lambda *_: halted)
+    halted = CycleResult(None, Decision(row=12, action=Action.HALT, reason=""), "halted")
+    monkeypatch.setattr(cycle_commands, "run_cycle", lambda *_: halted)
     for others_wait in (True, False):
         clock = Resting()
         world = World(*(None,) * 5, clock=clock, backups=None)  # type: ignore[arg-type]
-        assert repeat.recover(world, Settings("demo", Aws("bucket")), lambda _: None, lambda: others_wait) == 4  # noqa: B023
+        assert cycle_commands.recover_node(world, Settings("demo", Aws("bucket")), lambda _: None, lambda: others_wait) == 4  # noqa: B023
         assert (clock.now_is == 0) == others_wait
 
 
@@ -366,11 +366,11 @@ with node_lock({str(tmp_path)!r}, 0, print, NodeClock()):
     assert process.stdout is not None
     child = int(process.stdout.readline())
     try:
-        with pytest.raises(Busy, match=f"pid {process.pid}"), node_lock(str(tmp_path), 0, print, NodeClock()):
+        with pytest.raises(NodeLockBusy, match=f"pid {process.pid}"), hold_node_lock(str(tmp_path), 0, print, NodeClock()):
             pass
         process.kill()
         process.wait()
-        with node_lock(str(tmp_path), 0, print, NodeClock()):
+        with hold_node_lock(str(tmp_path), 0, print, NodeClock()):
             pass
     finally:
         os.kill(child, signal.SIGKILL)
@@ -383,9 +383,9 @@ def test_a_lock_on_a_full_disk_is_held_all_the_same(tmp_path: Path, monkeypatch:
 
     monkeypatch.setattr(os, "pwrite", full)
     with (
-        node_lock(str(tmp_path), 0, print, NodeClock()),
-        pytest.raises(Busy, match="pid unknown"),
-        node_lock(str(tmp_path), 0, print, NodeClock()),
+        hold_node_lock(str(tmp_path), 0, print, NodeClock()),
+        pytest.raises(NodeLockBusy, match="pid unknown"),
+        hold_node_lock(str(tmp_path), 0, print, NodeClock()),
     ):
         pass
 
@@ -394,7 +394,7 @@ def test_a_lock_that_cannot_be_made_says_what_to_do(tmp_path: Path) -> None:
     (tmp_path / "file").touch()
     with (
         pytest.raises(ZkbootError, match="the node's lock cannot be opened: Not a directory; run zkboot as root"),
-        node_lock(str(tmp_path / "file" / "state"), 0, print, NodeClock()),
+        hold_node_lock(str(tmp_path / "file" / "state"), 0, print, NodeClock()),
     ):
         pass
 
@@ -416,7 +416,7 @@ class Lines:
 
 def test_a_sentence_is_said_when_it_changes_and_each_half_minute_while_it_stays() -> None:
     lines, now = Lines(), [0.0]
-    say = Say(lines, lambda _, sentence, facts: f"{sentence} {facts.get('seconds', '')}".strip(), lambda: now[0])
+    say = DeduplicatingLogger(lines, lambda _, sentence, facts: f"{sentence} {facts.get('seconds', '')}".strip(), lambda: now[0])
     for seconds, sentence in ((0, "a"), (1, "a"), (29, "a"), (30, "a"), (31, "a"), (60, "a"), (61, "b"), (62, "a"), (90, "a")):
         now[0] = seconds
         say(sentence)
@@ -424,8 +424,12 @@ def test_a_sentence_is_said_when_it_changes_and_each_half_minute_while_it_stays(
 
 
 def test_a_line_is_for_a_person_or_for_a_machine() -> None:
-    assert as_text(0, "waiting", {"seconds": 30, "row": 13}) == "1970-01-01T00:00:00Z waiting (for 30 s)"
-    assert json.loads(as_json(0, "waiting", {"row": 13})) == {"time": "1970-01-01T00:00:00Z", "message": "waiting", "row": 13}
+    assert format_text_line(0, "waiting", {"seconds": 30, "row": 13}) == "1970-01-01T00:00:00Z waiting (for 30 s)"
+    assert json.loads(format_json_line(0, "waiting", {"row": 13})) == {
+        "time": "1970-01-01T00:00:00Z",
+        "message": "waiting",
+        "row": 13,
+    }
 
 
 # --- commands of the former tool

@@ -5,7 +5,7 @@ import json
 from tests.lab.situation import DATA, FIGURES, IDENTITY, INSTANCES, MEMBERS, REASON, RECORD, SERVING, TURN
 from zkboot.cli import output
 from zkboot.cli.status import Next, Status
-from zkboot.loop.turn import Turn
+from zkboot.loop.cycle import CycleResult
 from zkboot.model import Action, Decision, Disk, DiskState, GenerationOrigin, Group, Report, ReportedState, ServerProcess, Unknown
 
 
@@ -66,7 +66,7 @@ def test_without_a_quorum_status_shows_what_the_members_report() -> None:
         group=Unknown("EC2 does not answer"),
         terminating=Unknown("no metadata"),
     )
-    shown = output.status(Status(Turn(seen, Decision(11, Action.WAIT, "waiting"), "waiting"))).splitlines()
+    shown = output.status(Status(CycleResult(seen, Decision(11, Action.WAIT, "waiting"), "waiting"))).splitlines()
     assert "quorum: none was found" in shown
     assert "  2   voter     10.0.0.2  i-2       eu-west-1b  ?       unknown" in shown
     assert shown[7:] == [
@@ -91,7 +91,7 @@ def test_unknown_facts_are_shown_as_such_and_nothing_is_made_of_them() -> None:
         disk=Disk(DiskState.UNKNOWN, "not mounted", promised=True),
         server=ServerProcess(True, 5.0),
     )
-    assert output.status(Status(Turn(seen, Decision(11, Action.WAIT, "waiting"), "waiting"))).splitlines() == [
+    assert output.status(Status(CycleResult(seen, Decision(11, Action.WAIT, "waiting"), "waiting"))).splitlines() == [
         "cluster demo: the record is unknown: no answer",
         "quorum: unknown: no answer",
         "reports: unknown: no answer",
@@ -105,7 +105,7 @@ def test_unknown_facts_are_shown_as_such_and_nothing_is_made_of_them() -> None:
 
 def test_before_the_first_record() -> None:
     seen = SERVING._replace(record=None, quorum=None, disk=Disk(DiskState.EMPTY), server=ServerProcess(False))
-    assert output.status(Status(Turn(seen, Decision(13, Action.WAIT, "waiting"), "waiting"))).splitlines() == [
+    assert output.status(Status(CycleResult(seen, Decision(13, Action.WAIT, "waiting"), "waiting"))).splitlines() == [
         "cluster demo: no record yet",
         "quorum: none was found",
         "group: 3 instances in service or on their way, 4 desired; registered: none",
@@ -115,4 +115,4 @@ def test_before_the_first_record() -> None:
 
 
 def test_a_turn_that_saw_nothing_is_a_plan_alone() -> None:
-    assert output.status(Status(Turn(None, Decision(0, Action.WAIT, "a"), "a"))) == "next turn (row 0, wait): a"
+    assert output.status(Status(CycleResult(None, Decision(0, Action.WAIT, "a"), "a"))) == "next turn (row 0, wait): a"

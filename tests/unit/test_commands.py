@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 
 from tests.lab.situation import DATA, IDENTITY, INSTANCES, RECORD, SERVING, TURN
-from zkboot.errors import Damaged, Ended, Stale, UnknownFact
+from zkboot.errors import DamagedData, EndedBySignal, StaleState, UnknownFact
 from zkboot.host.clock import NodeClock
-from zkboot.loop.observe import Seen
+from zkboot.loop.fact_gathering import ObservedState
 from zkboot.model import (
     BackupSummary,
     ClusterIdentity,
@@ -37,7 +37,7 @@ GONE = Group(3, {i: instance._replace(state="terminated") for i, instance in INS
 def refused(seen: Observation, command: str = "reseed") -> str:
     """Return the refusal. It comes before the command uses the world or the settings."""
     with pytest.raises(Refused) as found:
-        commands.intend(None, None, Seen(seen, ""), command, False, "")  # type: ignore[arg-type]
+        commands.intend(None, None, ObservedState(seen, ""), command, False, "")  # type: ignore[arg-type]
     return str(found.value)
 
 
@@ -109,13 +109,13 @@ def test_a_restore_whose_backup_is_gone_by_the_time_all_have_stopped_is_withdraw
     """Otherwise all members would stay stopped for a command that can never continue."""
 
     def gone(source: str) -> BackupSummary:
-        raise Damaged(f"{source}.manifest.json was listed, and is gone")
+        raise DamagedData(f"{source}.manifest.json was listed, and is gone")
 
     record = RECORD._replace(intent=Intent("restore", "i-1", "b/20261122T104700Z", 0.0))
     stopped, written = ALONE._replace(record=record, reports={}), list[ClusterRecord]()
     monkeypatch.setattr(commands, "follow", lambda *_: TURN._replace(observation=stopped))
-    monkeypatch.setattr(commands, "observe", lambda *_: Seen(stopped, "etag"))
-    monkeypatch.setattr("zkboot.record.store.replace", lambda store, cluster, new, etag: written.append(new))
+    monkeypatch.setattr(commands, "observe_cluster", lambda *_: ObservedState(stopped, "etag"))
+    monkeypatch.setattr("zkboot.record.store.replace_record", lambda store, cluster, new, etag: written.append(new))
     disk, backups = SimpleNamespace(load=dict), SimpleNamespace(backup=gone)
     world, settings = SimpleNamespace(clock=NodeClock(), store=None, disk=disk, backups=backups), Settings("demo", Aws("b"))
     with pytest.raises(Refused, match=r"is gone: `restore` from i-1 is canceled; the members start again with their own data"):
@@ -137,24 +137,30 @@ STOPPED = "stay stopped: run it again, or cancel it with `zkboot reseed --abort`
 )
 def test_a_signal_says_what_it_leaves_behind_at_that_moment(at: str, left: str, monkeypatch: pytest.MonkeyPatch) -> None:
     def end(*_: object) -> None:
-        raise Ended(2)
+        raise EndedBySignal(2)
 
-    steps = {"expect_no_pause": None, "observe": Seen(ALONE, ""), "intend": ALONE.record, "carry_out": None, "bootstrap": 0}
+    steps = {
+        "expect_no_pause": None,
+        "observe": ObservedState(ALONE, ""),
+        "intend": ALONE.record,
+        "carry_out": None,
+        "bootstrap": 0,
+    }
     for name, result in steps.items():
         monkeypatch.setattr(commands, name, end if name == at else lambda *_, result=result: result)
     world: Any = SimpleNamespace(disk=SimpleNamespace(load=dict), clock=NodeClock())
-    with pytest.raises(Ended) as ended:
+    with pytest.raises(EndedBySignal) as ended:
         commands.replace(world, Settings("demo", Aws("b")), lambda turn: None, "reseed", False)
-    assert ended.value.left.endswith(left)
+    assert ended.value.remaining_work.endswith(left)
 
 
 def test_a_command_whose_first_write_got_no_answer_may_have_stopped_members(monkeypatch: pytest.MonkeyPatch) -> None:
     def no_answer(*_: object) -> None:
         raise UnknownFact("s3:PutObject: timed out")
 
-    monkeypatch.setattr("zkboot.record.store.replace", no_answer)
+    monkeypatch.setattr("zkboot.record.store.replace_record", no_answer)
     world: Any = SimpleNamespace(store=None)
-    seen = Seen(ALONE._replace(group=GONE, server=ServerProcess(False)), "")
+    seen = ObservedState(ALONE._replace(group=GONE, server=ServerProcess(False)), "")
     with pytest.raises(UnknownFact, match="timed out; members that have read the command " + re.escape(STOPPED)):
         commands.intend(world, Settings("demo", Aws("b")), seen, "reseed", True, "")
 
@@ -174,10 +180,10 @@ def test_what_has_begun_meanwhile_is_not_canceled(monkeypatch: pytest.MonkeyPatc
     looks = iter([record, begun])
 
     def late(*_: object) -> None:
-        raise Stale("another node wrote the record first")
+        raise StaleState("another node wrote the record first")
 
-    monkeypatch.setattr(commands, "observe", lambda *_: Seen(ALONE._replace(record=next(looks)), ""))
-    monkeypatch.setattr("zkboot.record.store.replace", late)
+    monkeypatch.setattr(commands, "observe_cluster", lambda *_: ObservedState(ALONE._replace(record=next(looks)), ""))
+    monkeypatch.setattr("zkboot.record.store.replace_record", late)
     world: Any = SimpleNamespace(disk=SimpleNamespace(load=dict), clock=NodeClock(), store=None)
     with pytest.raises(Refused, match="i-1 has already begun generation 3: nothing was canceled"):
         commands.abort(world, Settings("demo", Aws("b")))
@@ -192,4 +198,4 @@ def test_a_record_that_cannot_be_read_is_unknown_and_may_be_tried_again() -> Non
     with pytest.raises(
         UnknownFact, match="nothing was done, because the cluster's record could not be read: s3:GetObject: throttled"
     ):
-        preconditions.known_record(Seen(seen, ""))
+        preconditions.known_record(ObservedState(seen, ""))

@@ -14,7 +14,7 @@ from zkboot.backup.manifest import CURRENT_SUFFIX, DIFFERS_SUFFIX, DRILLED_SUFFI
 from zkboot.backup.repository import BackupRepository
 from zkboot.backup.store import ReadOnlyStore
 from zkboot.cli import places
-from zkboot.errors import Damaged, UsageError
+from zkboot.errors import DamagedData, UsageError
 from zkboot.model import ClusterIdentity
 from zkboot.restore import stream_continuity
 from zkboot.stream import log_shipping, point_in_time, search, segments
@@ -51,7 +51,7 @@ def test_the_stream_stays_as_old_as_it_is(monkeypatch: pytest.MonkeyPatch) -> No
     for bucket in (cluster.bucket, synced(cluster.bucket)):
         backups = node_backups(bucket, SETTINGS)
         stream = stream_continuity.read_stream_extent(repository(bucket), ClusterIdentity("c", 1), last - 1)
-        for state in (backups.newest("c"), backups.reaching("c", last), stream):
+        for state in (backups.find_newest_restorable("c"), backups.find_restorable_ending_at("c", last), stream):
             assert state and state.age == pytest.approx(WEEK, rel=0.01)
 
 
@@ -85,7 +85,7 @@ def test_a_wrong_prefix_names_the_right_one(typed: str) -> None:
 def test_a_segment_that_inflates_too_far_is_damaged(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(segments, "MAX_DECOMPRESSED_BYTES", 2 << 20)
     assert len(segments.decompress_segment(gzip.compress(bytes(2 << 20)), "key")) == 2 << 20
-    with pytest.raises(Damaged, match="key: it inflates to more than 2 MiB"):
+    with pytest.raises(DamagedData, match="key: it inflates to more than 2 MiB"):
         segments.decompress_segment(gzip.compress(bytes(3 << 20)), "key")
 
 

@@ -5,10 +5,10 @@ from types import SimpleNamespace
 import pytest
 
 from tests.lab.situation import IDENTITY
-from zkboot.loop.memory import Notes
-from zkboot.loop.observe import damaged_if_deleted
+from zkboot.loop.fact_gathering import mark_damaged_if_files_deleted
+from zkboot.loop.node_state import NodeState
 from zkboot.model import Disk, DiskData, DiskState, Mode
-from zkboot.node_protocols import Peer
+from zkboot.node_protocols import ServerStats
 from zkboot.policy.trust import describe_files_deleted_while_serving
 from zkboot.world import World
 
@@ -36,11 +36,11 @@ def test_what_was_deleted(disk: Disk, served: int, deleted: str) -> None:
 
 def test_only_what_two_turns_find_far_enough_apart_is_damage() -> None:
     now = 0.0
-    notes = Notes(World(*[SimpleNamespace(load=dict, boot_id=lambda: "b1", monotonic=lambda: now)] * 7))
-    server = Peer(Mode.FOLLOWER, SNAPSHOT + 1)
+    notes = NodeState(World(*[SimpleNamespace(load=dict, boot_id=lambda: "b1", monotonic=lambda: now)] * 7))
+    server = ServerStats(Mode.FOLLOWER, SNAPSHOT + 1)
 
-    def state(server: Peer | None, disk: Disk = UNLOGGED) -> DiskState:
-        return damaged_if_deleted(disk, server, notes, 14.0).state
+    def state(server: ServerStats | None, disk: Disk = UNLOGGED) -> DiskState:
+        return mark_damaged_if_files_deleted(disk, server, notes, 14.0).state
 
     assert state(server) is DiskState.DATA
     now = 14.0

@@ -4,8 +4,8 @@ from tests.lab.situation import CONFIGURATION, DATA, IDENTITY, RECORD, SERVING
 from zkboot.model import ClusterIdentity, Configuration, Report, ReportedState
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.reports import report_is_obsolete
-from zkboot.record import documents, store
-from zkboot.world import Stored
+from zkboot.record import json_format, store
+from zkboot.world import StoredObject
 
 GONE = Report("i-0", "10.0.0.9", ReportedState.DATA, IDENTITY, 9, 17, DATA, ())
 
@@ -45,6 +45,6 @@ def test_nothing_where_the_own_disk_tells_less() -> None:
 
 
 def test_a_last_report_that_was_copied_back_into_the_bucket_proves_nothing() -> None:
-    body = documents.report_to_json(GONE._replace(holds=ReportedState.STOPPED, is_shutdown_report=True, read=1000.0))
-    stored = (Stored(body=body, etag="e", modified=modified, date=9000.0) for modified in (1040.0, 8000.0))
-    assert [store._report(one, "reports/i-0.json").is_shutdown_report for one in stored] == [True, False]
+    body = json_format.report_to_json(GONE._replace(holds=ReportedState.STOPPED, is_shutdown_report=True, read=1000.0))
+    stored = (StoredObject(body=body, etag="e", modified=modified, date=9000.0) for modified in (1040.0, 8000.0))
+    assert [store._parse_stored_report(one, "reports/i-0.json").is_shutdown_report for one in stored] == [True, False]

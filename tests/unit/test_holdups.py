@@ -12,14 +12,14 @@ from tests.lab.situation import RECORD, SCOPE, SERVING
 from zkboot.cli import overview, shared
 from zkboot.cli.hints import Hints
 from zkboot.errors import SettingsError, UnknownFact
-from zkboot.loop import repeat
+from zkboot.loop import cycle_commands
 from zkboot.loop.blockers import find_blocker
-from zkboot.loop.memory import Notes
-from zkboot.loop.turn import Turn, failed
+from zkboot.loop.cycle import CycleResult, result_from_error
+from zkboot.loop.node_state import NodeState
 from zkboot.migrate.adopt import describe_group_move
 from zkboot.model import Action, ConditionAge, Decision, Mode, Observation, ServerHealth, ServerProcess, Unknown
 from zkboot.monitoring import figures
-from zkboot.node_protocols import Probes
+from zkboot.node_protocols import JoinDiagnostics
 from zkboot.policy.terms import CONDITION_SERVER_NOT_SERVING
 from zkboot.remote import reasons, verdict, waiting
 from zkboot.remote.facts import Activity, Facts, Member
@@ -83,13 +83,13 @@ def test_a_hint_leads_to_the_instance_that_it_is_about(said: str, speaker: str) 
     assert "--cluster c --instance i-b" in Hints("c").text(said, speaker)
 
 
-class Ports(Probes):
+class Ports(JoinDiagnostics):
     """Ports that are all open or all closed. `probed` has those that were tried."""
 
     def __init__(self, error: OSError | None) -> None:
         self.error, self.probed = error, list[int]()
 
-    def connect(self, address: str, port: int) -> OSError | None:
+    def try_connect(self, address: str, port: int) -> OSError | None:
         self.probed.append(port)
         return self.error
 
@@ -102,10 +102,10 @@ def not_following(seconds: float, **changes: Any) -> Observation:
     return SERVING._replace(quorum=SERVING.quorum._replace(leader=3), **waited, **changes)
 
 
-def causes(probes: Probes, *turns: Observation) -> list[str]:
+def causes(probes: JoinDiagnostics, *turns: Observation) -> list[str]:
     clock = SimpleNamespace(boot_id=str, monotonic=float)
-    world: Any = SimpleNamespace(probes=probes, clock=clock, disk=SimpleNamespace(load=dict))
-    notes = Notes(world)
+    world: Any = SimpleNamespace(diagnostics=probes, clock=clock, disk=SimpleNamespace(load=dict))
+    notes = NodeState(world)
     return [find_blocker(world, notes, seen, Decision(5, Action.WAIT, "")).cause for seen in turns]
 
 
@@ -151,19 +151,21 @@ def test_settings_that_do_not_fit_the_node_reach_the_metrics(tmp_path: Path, mon
 @pytest.mark.parametrize(
     ("latest", "result"),
     [
-        (Turn(SERVING._replace(record=None), Decision(13, Action.WAIT, ""), "waiting: why"), " and created nothing"),
-        (Turn(SERVING._replace(record=Unknown("denied")), Decision(11, Action.WAIT, ""), "waiting: why"), ""),
-        (Turn(SERVING, Decision(7, Action.WAIT, ""), "waiting: why"), ""),
-        (failed(UnknownFact("why")), ""),
+        (CycleResult(SERVING._replace(record=None), Decision(13, Action.WAIT, ""), "waiting: why"), " and created nothing"),
+        (CycleResult(SERVING._replace(record=Unknown("denied")), Decision(11, Action.WAIT, ""), "waiting: why"), ""),
+        (CycleResult(SERVING, Decision(7, Action.WAIT, ""), "waiting: why"), ""),
+        (result_from_error(UnknownFact("why")), ""),
     ],
 )
-def test_a_boot_says_created_nothing_only_without_a_cluster(latest: Turn, result: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_boot_says_created_nothing_only_without_a_cluster(
+    latest: CycleResult, result: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     said: list[str] = []
-    monkeypatch.setattr(repeat, "repeat", lambda *_: latest)
-    monkeypatch.setattr(repeat, "of_the_missing", lambda *_: "")
+    monkeypatch.setattr(cycle_commands, "run_cycles_until", lambda *_: latest)
+    monkeypatch.setattr(cycle_commands, "explain_missing_instances", lambda *_: "")
     world: Any = SimpleNamespace(clock=SimpleNamespace(monotonic=float))
-    repeat.bootstrap(world, Settings("demo", Aws("bucket")), lambda turn: said.append(turn.sentence))
-    assert latest.sentence == "waiting: why" and said == [f"gave up after 1800 s{result}: why"]
+    cycle_commands.bootstrap_node(world, Settings("demo", Aws("bucket")), lambda turn: said.append(turn.message))
+    assert latest.message == "waiting: why" and said == [f"gave up after 1800 s{result}: why"]
 
 
 def test_a_move_between_groups_of_one_name_names_their_vpcs() -> None:

@@ -11,7 +11,7 @@ import pytest
 
 from tests.lab.zk_data import LOG_HEADER, record, write_log, write_snapshot
 from zkboot import files
-from zkboot.errors import Damaged, NoRoom, UsageError, ZkbootError
+from zkboot.errors import DamagedData, NotEnoughDiskSpace, UsageError, ZkbootError
 from zkboot.migrate import import_files, snapshot_conversion
 from zkboot.settings.keys import Aws, Node, Settings
 
@@ -144,7 +144,7 @@ def test_files_that_are_no_archive(tmp_path: Path) -> None:
     header.type, header.size = tarfile.XHDTYPE, 1 << 33
     (tmp_path / "header.tar").write_bytes(header.tobuf() + bytes(10_240))
     for name in ("cut.tar.gz", "text", "header.tar"):
-        with pytest.raises(Damaged, match=name):
+        with pytest.raises(DamagedData, match=name):
             find(tmp_path / name)
 
 
@@ -161,25 +161,25 @@ def test_damage_in_an_archive_is_named_by_the_archive(data: Path, tmp_path: Path
     path = archive(tmp_path, ("snapshot.5", content(data, "snapshot.5")[:-20]), ("log.4", whole))
     settings = Settings("test", Aws("bucket"), Node(state_dir=str(tmp_path / "state")))
     with (
-        pytest.raises(Damaged, match=rf"^{path}: snapshot\.5"),
+        pytest.raises(DamagedData, match=rf"^{path}: snapshot\.5"),
         snapshot_conversion.convert_to_snapshot(settings, snapshot_conversion.ImportRequest(str(path)), lambda *_, **__: None),
     ):
         pass
 
 
 def test_an_archive_that_is_larger_than_the_disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(files, "room", lambda folder: import_files.DISK_HEADROOM_BYTES + 100_000)
+    monkeypatch.setattr(files, "free_bytes", lambda folder: import_files.DISK_HEADROOM_BYTES + 100_000)
     packed = gzip.compress(LOG_HEADER + record(1) + bytes(10_000_000))
     (tmp_path / "log.1.gz").write_bytes(packed)
     for path in (archive(tmp_path, ("log.1", bytes(200_000))), tmp_path / "log.1.gz"):
-        with pytest.raises(NoRoom, match=r"needs more room than .*node.state_dir"):
+        with pytest.raises(NotEnoughDiskSpace, match=r"needs more room than .*node.state_dir"):
             find(path)
 
 
 def test_a_compressed_file_that_cannot_be_loaded_here_fills_no_disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(files, "room", lambda folder: import_files.DISK_HEADROOM_BYTES + 20_000_000)
+    monkeypatch.setattr(files, "free_bytes", lambda folder: import_files.DISK_HEADROOM_BYTES + 20_000_000)
     packed = tmp_path / "snapshot.5.gz"
     packed.write_bytes(gzip.compress(write_snapshot(tmp_path / "plain", 5, data=bytes(10_000_000)).read_bytes(), 1))
-    with pytest.raises(NoRoom):
+    with pytest.raises(NotEnoughDiskSpace):
         import_files.locate_or_extract_files(str(packed), None, str(tmp_path / "given"))
     assert not list((tmp_path / "given").iterdir())

@@ -7,16 +7,16 @@ import pytest
 
 from tests.lab.situation import CONFIGURATION, SERVING
 from zkboot.loop import quick_check
-from zkboot.loop.memory import Notes
-from zkboot.loop.turn import allow_quick_checks
+from zkboot.loop.cycle import enable_quick_checks
+from zkboot.loop.node_state import NodeState
 from zkboot.model import Configuration, Mode, Role, Server, ServerProcess
-from zkboot.node_protocols import Peer
+from zkboot.node_protocols import ServerStats
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.world import World
 
-FOLLOWER = quick_check.Facts(
+FOLLOWER = quick_check.QuickCheckFacts(
     terminating=False,
-    state={
+    node_state={
         "boot": "b1",
         "created": 3,
         "let_in": True,
@@ -26,88 +26,97 @@ FOLLOWER = quick_check.Facts(
         "audited": 1000.0,
         "version": 0x300000005,
     },
-    generation={"schema": 1, "cluster_id": "c", "generation": 3, "server_id": 2, "seeded": False},
+    generation_file={"schema": 1, "cluster_id": "c", "generation": 3, "server_id": 2, "seeded": False},
     configuration=Configuration(
         0x300000005,
         (Server(1, "10.0.0.1"), Server(2, "10.0.0.2"), Server(3, "10.0.0.3"), Server(4, "10.0.0.4", Role.OBSERVER)),
     ),
-    answer=Peer(Mode.FOLLOWER, 7),
+    server_stats=ServerStats(Mode.FOLLOWER, 7),
     boot_id="b1",
     uptime=1100.0,
-    audit_interval=600.0,
+    full_check_interval=600.0,
 )
-LEADER = FOLLOWER._replace(answer=Peer(Mode.LEADER, 7, synced_followers=2, quorum_size=3))
+LEADER = FOLLOWER._replace(server_stats=ServerStats(Mode.LEADER, 7, synced_followers=2, quorum_size=3))
 OBSERVER = FOLLOWER._replace(
-    answer=Peer(Mode.OBSERVER, 7),
-    state=FOLLOWER.state | {"server_id": 4, "address": "10.0.0.4"},
-    generation=FOLLOWER.generation | {"server_id": 4},
+    server_stats=ServerStats(Mode.OBSERVER, 7),
+    node_state=FOLLOWER.node_state | {"server_id": 4, "address": "10.0.0.4"},
+    generation_file=FOLLOWER.generation_file | {"server_id": 4},
 )
 
 
 @pytest.mark.parametrize("facts", [FOLLOWER, LEADER, OBSERVER], ids=["follower", "leader", "observer"])
-def test_a_healthy_member_ends_its_turn_here(facts: quick_check.Facts) -> None:
-    assert quick_check.doubt(facts) == ""
+def test_a_healthy_member_ends_its_turn_here(facts: quick_check.QuickCheckFacts) -> None:
+    assert quick_check.why_full_check_needed(facts) == ""
 
 
 @pytest.mark.parametrize(
     ("facts", "why"),
     [
         (FOLLOWER._replace(terminating=True), "Auto Scaling is terminating this instance"),
-        (FOLLOWER._replace(answer=None), "the server does not serve"),
-        (FOLLOWER._replace(answer=Peer(Mode.NONE, 0)), "the server does not serve"),
-        (FOLLOWER._replace(answer=Peer(Mode.STANDALONE, 0)), "the server does not serve"),
-        (FOLLOWER._replace(state={}), "the disk's generation was not seen created"),
-        (FOLLOWER._replace(state={}, generation={}), "the disk's generation was not seen created"),
-        (FOLLOWER._replace(state=FOLLOWER.state | {"created": 2}), "the disk's generation was not seen created"),
-        (FOLLOWER._replace(state=FOLLOWER.state | {"healthy": False}), "the last full turn found more to do"),
-        (FOLLOWER._replace(state=FOLLOWER.state | {"restart_due": True}), "a rolling restart is due"),
-        (FOLLOWER._replace(stored=False), "the disk has no snapshot or no transaction log"),
-        (FOLLOWER._replace(certificate_days=13.0), "a certificate was not renewed in time"),
-        (FOLLOWER._replace(state=FOLLOWER.state | {"let_in": False}), "the launch hook is not known to be done"),
-        (FOLLOWER._replace(state=FOLLOWER.state | {"let_in": "yes"}), "the launch hook is not known to be done"),
-        (FOLLOWER._replace(state=FOLLOWER.state | {"version": 7}), "the configuration has changed since the last full turn"),
-        (FOLLOWER._replace(configuration=None), "the configuration does not name this node"),
-        (FOLLOWER._replace(state=FOLLOWER.state | {"server_id": 7}), "the configuration does not name this node"),
-        (FOLLOWER._replace(state=FOLLOWER.state | {"server_id": 1}), "the configuration does not name this node"),
-        (FOLLOWER._replace(state=FOLLOWER.state | {"address": "10.0.0.9"}), "the configuration does not name this node"),
-        (FOLLOWER._replace(generation=FOLLOWER.generation | {"server_id": 3}), "the configuration does not name this node"),
+        (FOLLOWER._replace(server_stats=None), "the server does not serve"),
+        (FOLLOWER._replace(server_stats=ServerStats(Mode.NONE, 0)), "the server does not serve"),
+        (FOLLOWER._replace(server_stats=ServerStats(Mode.STANDALONE, 0)), "the server does not serve"),
+        (FOLLOWER._replace(node_state={}), "the disk's generation was not seen created"),
+        (FOLLOWER._replace(node_state={}, generation_file={}), "the disk's generation was not seen created"),
+        (FOLLOWER._replace(node_state=FOLLOWER.node_state | {"created": 2}), "the disk's generation was not seen created"),
+        (FOLLOWER._replace(node_state=FOLLOWER.node_state | {"healthy": False}), "the last full turn found more to do"),
+        (FOLLOWER._replace(node_state=FOLLOWER.node_state | {"restart_due": True}), "a rolling restart is due"),
+        (FOLLOWER._replace(has_snapshot_and_log=False), "the disk has no snapshot or no transaction log"),
+        (FOLLOWER._replace(days_until_renewal=13.0), "a certificate was not renewed in time"),
+        (FOLLOWER._replace(node_state=FOLLOWER.node_state | {"let_in": False}), "the launch hook is not known to be done"),
+        (FOLLOWER._replace(node_state=FOLLOWER.node_state | {"let_in": "yes"}), "the launch hook is not known to be done"),
         (
-            OBSERVER._replace(answer=Peer(Mode.FOLLOWER, 7)),
+            FOLLOWER._replace(node_state=FOLLOWER.node_state | {"version": 7}),
+            "the configuration has changed since the last full turn",
+        ),
+        (FOLLOWER._replace(configuration=None), "the configuration does not name this node"),
+        (FOLLOWER._replace(node_state=FOLLOWER.node_state | {"server_id": 7}), "the configuration does not name this node"),
+        (FOLLOWER._replace(node_state=FOLLOWER.node_state | {"server_id": 1}), "the configuration does not name this node"),
+        (
+            FOLLOWER._replace(node_state=FOLLOWER.node_state | {"address": "10.0.0.9"}),
+            "the configuration does not name this node",
+        ),
+        (
+            FOLLOWER._replace(generation_file=FOLLOWER.generation_file | {"server_id": 3}),
+            "the configuration does not name this node",
+        ),
+        (
+            OBSERVER._replace(server_stats=ServerStats(Mode.FOLLOWER, 7)),
             "the configuration has this node as observer, the server says follower",
         ),
         (
-            FOLLOWER._replace(answer=Peer(Mode.OBSERVER, 7)),
+            FOLLOWER._replace(server_stats=ServerStats(Mode.OBSERVER, 7)),
             "the configuration has this node as participant, the server says observer",
         ),
-        (LEADER._replace(answer=Peer(Mode.LEADER, 7, 1, 3)), "2 of 3 voters are in step"),
-        (LEADER._replace(answer=Peer(Mode.LEADER, 7, 2, 3, 0)), "0 of 1 observers are in step"),
+        (LEADER._replace(server_stats=ServerStats(Mode.LEADER, 7, 1, 3)), "2 of 3 voters are in step"),
+        (LEADER._replace(server_stats=ServerStats(Mode.LEADER, 7, 2, 3, 0)), "0 of 1 observers are in step"),
         (LEADER._replace(uptime=1600.0), "a full check is due"),
         (LEADER._replace(uptime=900.0), "a full check is due"),
         (LEADER._replace(boot_id="b2"), "a full check is due"),
-        (LEADER._replace(state={k: v for k, v in LEADER.state.items() if k != "audited"}), "a full check is due"),
+        (LEADER._replace(node_state={k: v for k, v in LEADER.node_state.items() if k != "audited"}), "a full check is due"),
     ],
 )
-def test_anything_else_leads_to_the_full_turn(facts: quick_check.Facts, why: str) -> None:
-    assert quick_check.doubt(facts) == why
+def test_anything_else_leads_to_the_full_turn(facts: quick_check.QuickCheckFacts, why: str) -> None:
+    assert quick_check.why_full_check_needed(facts) == why
 
 
 def test_a_full_turn_leaves_what_a_light_one_asks_for() -> None:
     seen = SERVING._replace(server=ServerProcess(True, 100.0, Mode.LEADER))
-    notes = Notes(World(*[SimpleNamespace(load=dict, boot_id=lambda: "b1", monotonic=lambda: 1000.0)] * 7))
-    allow_quick_checks(notes, ClusterView(seen))
-    allow_quick_checks(notes, ClusterView(seen))
+    notes = NodeState(World(*[SimpleNamespace(load=dict, boot_id=lambda: "b1", monotonic=lambda: 1000.0)] * 7))
+    enable_quick_checks(notes, ClusterView(seen))
+    enable_quick_checks(notes, ClusterView(seen))
     left = LEADER._replace(
-        state=notes.state,
+        node_state=notes.fields,
         configuration=CONFIGURATION,
-        generation={"generation": 2, "server_id": 1},
+        generation_file={"generation": 2, "server_id": 1},
         uptime=1001.0,
     )
-    assert quick_check.doubt(left) == ""
+    assert quick_check.why_full_check_needed(left) == ""
 
 
 def test_a_version_counts_once_a_turn_that_read_the_record_after_it_was_met_found_nothing_to_do() -> None:
     """The first turn may have read the record before an operator's command was written, and the configuration after it."""
-    notes = Notes(World(*[SimpleNamespace(load=dict, boot_id=lambda: "b1", monotonic=lambda: 1000.0)] * 7))
+    notes = NodeState(World(*[SimpleNamespace(load=dict, boot_id=lambda: "b1", monotonic=lambda: 1000.0)] * 7))
     facts = FOLLOWER._replace(configuration=CONFIGURATION)
     before = SERVING.quorum._replace(configuration=CONFIGURATION._replace(version=CONFIGURATION.version - 1))
     for quorum, why in (
@@ -116,22 +125,27 @@ def test_a_version_counts_once_a_turn_that_read_the_record_after_it_was_met_foun
         (SERVING.quorum, "the configuration has changed since the last full turn"),
         (SERVING.quorum, ""),
     ):
-        allow_quick_checks(notes, ClusterView(SERVING._replace(quorum=quorum)))
-        assert quick_check.doubt(facts._replace(state=facts.state | {"version": notes.state.get("version")})) == why
+        enable_quick_checks(notes, ClusterView(SERVING._replace(quorum=quorum)))
+        assert (
+            quick_check.why_full_check_needed(
+                facts._replace(node_state=facts.node_state | {"version": notes.fields.get("version")})
+            )
+            == why
+        )
 
 
 def test_the_others_audit_less_often_than_the_leader() -> None:
     for facts in (FOLLOWER, OBSERVER):
-        assert quick_check.doubt(facts._replace(uptime=1000.0 + 3599)) == ""
-        assert quick_check.doubt(facts._replace(uptime=1000.0 + 3600)) == "a full check is due"
+        assert quick_check.why_full_check_needed(facts._replace(uptime=1000.0 + 3599)) == ""
+        assert quick_check.why_full_check_needed(facts._replace(uptime=1000.0 + 3600)) == "a full check is due"
 
 
 def test_a_light_turn_that_cannot_learn_its_facts_is_none(tmp_path, monkeypatch, capsys: pytest.CaptureFixture[str]) -> None:
     monkeypatch.setenv("ZKBOOT_CONFIG", str(tmp_path / "none.toml"))
-    assert not quick_check.ends_here(quick_check.TIMER)
+    assert not quick_check.is_timer_run_on_healthy_node(quick_check.TIMER_ARGV)
     assert capsys.readouterr() == ("", "")
 
 
 def test_the_timer_has_the_command_line_that_is_not_parsed() -> None:
     unit = (Path(__file__).parents[2] / "packer/files/zkboot-recover.service").read_text()
-    assert f"/zkboot {' '.join(quick_check.TIMER)}\n" in unit
+    assert f"/zkboot {' '.join(quick_check.TIMER_ARGV)}\n" in unit

@@ -13,7 +13,7 @@ from tests.lab.stream import BACKUPS, STREAMS, Bucket, node_backups, repository
 from tests.unit.backups import manifest_of
 from tests.unit.streams import BEGAN, NOTHING
 from zkboot.actions import seeding
-from zkboot.actions.seeding import LEAP
+from zkboot.actions.seeding import MAX_UNSEEN_GENERATIONS
 from zkboot.aws import places
 from zkboot.backup import moved_marker
 from zkboot.backup.backup_location import BackupLocation
@@ -29,7 +29,7 @@ from zkboot.backup.moved_marker import MovedMarker, MoveReason
 from zkboot.backup.repository import IMPORT_MODE, BackupRepository
 from zkboot.backup.store import ReadOnlyStore
 from zkboot.cli import moves, parser
-from zkboot.errors import Denied, UnknownFact
+from zkboot.errors import AccessDenied, UnknownFact
 from zkboot.host.clock import NodeClock
 from zkboot.model import (
     ClusterIdentity,
@@ -136,7 +136,7 @@ class Site:
 
     @property
     def warning(self) -> str:
-        return self.backups.moved(self.own)
+        return self.backups.describe_move(self.own)
 
     def restores(self, name: str, began: float) -> None:
         """Its seed has restored that backup from the copies."""
@@ -145,7 +145,7 @@ class Site:
     def restored(self, name: str, began: float, after: float = 3600.0) -> None:
         """The same, and a majority has served since."""
         self.restores(name, began)
-        self.backups.announce(self.record, began + after, print)
+        self.backups.write_move_marker(self.record, began + after, print)
         self.record.created = (3,)
 
 
@@ -236,7 +236,7 @@ def test_a_source_that_may_run_is_not_marked(copies: Bucket, tmp_path: Path, cas
 
 
 def deny() -> Any:
-    raise Denied("s3:ListBucket: AccessDenied")
+    raise AccessDenied("s3:ListBucket: AccessDenied")
 
 
 def test_the_last_backup_of_a_shutdown_is_no_sign_of_life(copies: Bucket, tmp_path: Path) -> None:
@@ -260,7 +260,7 @@ def test_a_failed_call_to_the_source_decides_nothing(copies: Bucket, tmp_path: P
 
 def test_newer_backups_of_the_source_make_no_cluster_a_rehearsal(copies: Bucket, tmp_path: Path) -> None:
     """The old cluster makes a last backup when it is scaled to zero after a failover."""
-    ran(copies, ClusterIdentity("new", 3), BEGAN + 10, epoch=5 + LEAP * EPOCHS_PER_GENERATION)
+    ran(copies, ClusterIdentity("new", 3), BEGAN + 10, epoch=5 + MAX_UNSEEN_GENERATIONS * EPOCHS_PER_GENERATION)
     ran(copies, OWN, BEGAN + 20)
     assert Site("new", copies, tmp_path).warning == ""
 
@@ -273,9 +273,9 @@ def action_context(site: Site, said: list[str]) -> Any:
 def test_a_generation_is_created_although_the_source_has_gone_away(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     site, said, steps = Site("new", Away(), tmp_path), list[str](), list[str]()
     monkeypatch.setattr(places, "read_only", lambda settings, place: repository(Away()))
-    monkeypatch.setattr(seeding, "amend_record", lambda context, change, name: steps.append(name))
+    monkeypatch.setattr(seeding, "update_record_with_retry", lambda context, change, name: steps.append(name))
     site.restores(backup_name_at(BEGAN), BEGAN)
-    seeding.set_created(action_context(site, said))
+    seeding.mark_generation_created(action_context(site, said))
     assert steps == ["set created"] and "is not marked as moved" in said[0]
 
 
@@ -296,7 +296,7 @@ def stand_in_for(site: Site, patch: pytest.MonkeyPatch) -> None:
     patch.setattr("zkboot.cli.bucket.settings_of", lambda options: site.settings)
     patch.setattr(moves, "world", lambda settings: site.world)
     patch.setattr(moves, "buckets_of", lambda settings: site.buckets)
-    patch.setattr("zkboot.record.store.read", lambda *_: (site.record, ""))
+    patch.setattr("zkboot.record.store.read_record", lambda *_: (site.record, ""))
 
 
 CONFIRM = ("--confirm", "test")
@@ -401,19 +401,24 @@ def test_the_copy_counts_for_the_next_generation_and_for_a_halt(copies: Bucket, 
     backups = Site("c", copies, tmp_path).backups
     ran(copies, OWN, BEGAN)
     copies.put(segments.build_segment_key(STREAMS, ClusterIdentity("other", 99), 1, 2, 1), b"")
-    assert backups.better_copy("c", END).startswith(f"`zkboot restore --from s3://copies/{BACKUPS} --of c` goes back to")
-    assert backups.better_copy("c", END + 7) == ""
-    assert "once the copy can be read" in Site("c", Away(), tmp_path).backups.better_copy("c", END)
+    assert backups.suggest_copy_bucket_restore("c", END).startswith(
+        f"`zkboot restore --from s3://copies/{BACKUPS} --of c` goes back to"
+    )
+    assert backups.suggest_copy_bucket_restore("c", END + 7) == ""
+    assert "once the copy can be read" in Site("c", Away(), tmp_path).backups.suggest_copy_bucket_restore("c", END)
     copies.put(segments.build_segment_key(STREAMS, ClusterIdentity("c", 66), 9 << 32, 9 << 32, 1), b"")
-    assert backups.highest("c") == (66, 9)
+    assert backups.find_highest_generation_and_epoch("c") == (66, 9)
 
 
 def test_a_restore_without_the_copy_leaps_over_what_it_may_show(copies: Bucket, tmp_path: Path) -> None:
     """An earlier restore from elsewhere may have left its generation only there."""
     site = Site("c", Away(), tmp_path)
     ran(site.first, OWN, BEGAN)
-    generation, epoch = site.backups.highest("c")
-    assert generation > OWN.generation + LEAP + 1 and epoch > 5 + (LEAP + 1) * EPOCHS_PER_GENERATION
+    generation, epoch = site.backups.find_highest_generation_and_epoch("c")
+    assert (
+        generation > OWN.generation + MAX_UNSEEN_GENERATIONS + 1
+        and epoch > 5 + (MAX_UNSEEN_GENERATIONS + 1) * EPOCHS_PER_GENERATION
+    )
 
 
 def send(bucket: Bucket, zxid: int, kind: int) -> None:
@@ -426,16 +431,16 @@ def test_the_copy_is_ahead_only_by_writes_and_a_node_remembers_that(copies: Buck
     backups, cut_off = Site("c", copies, tmp_path).backups, Site("c", Away(), tmp_path).backups
     ran(copies, OWN, BEGAN)
     send(copies, END + 8, data_files.CREATE_SESSION)
-    assert backups.copy_ahead("c", END + 7) is None
+    assert backups.find_newer_in_copy_bucket("c", END + 7) is None
     with pytest.raises(UnknownFact):
-        cut_off.copy_ahead("c", END + 7)
+        cut_off.find_newer_in_copy_bucket("c", END + 7)
     send(copies, END + 9, transactions.SET_DATA)
     for node in (backups, cut_off):
-        ahead = node.copy_ahead("c", END + 7)
+        ahead = node.find_newer_in_copy_bucket("c", END + 7)
         assert ahead and (ahead.identity, ahead.zxid) == (OWN, END + 9)
-    assert backups.copy_ahead("c", END + 9) is None
+    assert backups.find_newer_in_copy_bucket("c", END + 9) is None
     with pytest.raises(UnknownFact):
-        cut_off.copy_ahead("c", END + 9)
+        cut_off.find_newer_in_copy_bucket("c", END + 9)
 
 
 def test_a_typed_restore_says_that_it_passes_over_the_copy(copies: Bucket, tmp_path: Path) -> None:
@@ -497,7 +502,7 @@ def test_a_verified_archive_that_cannot_be_read_now_is_refused_before_a_server_s
         yield deny()
 
     copies.read = read_from_glacier  # type: ignore[method-assign]
-    with pytest.raises(Denied):
+    with pytest.raises(AccessDenied):
         choose_from(copies, Site("new", copies, tmp_path))
 
 
@@ -538,16 +543,19 @@ def test_a_restore_leaps_over_what_a_stream_that_it_may_not_list_may_show(
 ) -> None:
     ran(copies, OWN, BEGAN)
     refuse_to_list_the_stream(copies, monkeypatch)
-    generation, epoch = Site("c", copies, tmp_path).backups.highest("c")
-    assert generation > OWN.generation + LEAP + 1 and epoch > 5 + (LEAP + 1) * EPOCHS_PER_GENERATION
+    generation, epoch = Site("c", copies, tmp_path).backups.find_highest_generation_and_epoch("c")
+    assert (
+        generation > OWN.generation + MAX_UNSEEN_GENERATIONS + 1
+        and epoch > 5 + (MAX_UNSEEN_GENERATIONS + 1) * EPOCHS_PER_GENERATION
+    )
 
 
 def test_an_empty_copy_is_not_ahead_but_one_whose_stream_is_refused_may_be(
     copies: Bucket, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     backups = Site("c", copies, tmp_path).backups
-    assert backups.copy_ahead("c", END + 7) is None
+    assert backups.find_newer_in_copy_bucket("c", END + 7) is None
     ran(copies, OWN, BEGAN)
     refuse_to_list_the_stream(copies, monkeypatch)
     with pytest.raises(UnknownFact):
-        backups.copy_ahead("c", END + 7)
+        backups.find_newer_in_copy_bucket("c", END + 7)

@@ -17,8 +17,8 @@ def test_results_come_in_order_from_threads_that_work_together() -> None:
         together.wait()
         return 2 * number
 
-    assert parallel.read(double, range(6), 3) == [0, 2, 4, 6, 8, 10]
-    assert parallel.read(double, [], 3) == []
+    assert parallel.map_in_threads(double, range(6), 3) == [0, 2, 4, 6, 8, 10]
+    assert parallel.map_in_threads(double, [], 3) == []
 
 
 def test_an_error_ends_it_although_another_read_hangs() -> None:
@@ -28,7 +28,7 @@ def test_an_error_ends_it_although_another_read_hangs() -> None:
         Event().wait()
 
     with pytest.raises(UnknownFact, match="no answer"):
-        parallel.read(read, range(9), 8)
+        parallel.map_in_threads(read, range(9), 8)
 
 
 def test_the_program_ends_although_a_read_hangs() -> None:

@@ -14,7 +14,7 @@ import pytest
 
 from tests.lab.zk_data import LOG_HEADER, own, record, text, tree, write_snapshot, znode
 from zkboot.backup import file_selection
-from zkboot.errors import Damaged
+from zkboot.errors import DamagedData
 from zkboot.restore import subtree_diff, tree_usage
 from zkboot.zookeeper.file_formats import data_files, log_blocks, snapshot_parser, txnlog, znode_tree
 
@@ -65,7 +65,7 @@ def little_memory() -> Iterator[None]:
 @pytest.mark.parametrize("place", PLACES)
 def test_an_impossible_length_is_refused_at_once(place: str, length: int, reader: str) -> None:
     file = with_length(PLACES[place], length)
-    with pytest.raises(Damaged, match=rf"snapshot.5, offset {PLACES[place]}: the length {length} is wrong"):
+    with pytest.raises(DamagedData, match=rf"snapshot.5, offset {PLACES[place]}: the length {length} is wrong"):
         READERS[reader](file)
     assert file.given == snapshot_parser.CHUNK_BYTES
 
@@ -74,7 +74,10 @@ def test_an_impossible_length_is_refused_at_once(place: str, length: int, reader
 @pytest.mark.parametrize("place", ["path", "data"])
 def test_a_flipped_bit_in_a_length_is_named_and_takes_no_memory(place: str, reader: str) -> None:
     at, length = PLACES[place], 1 << 26 | 4
-    with little_memory(), pytest.raises(Damaged, match=rf"offset {at}: the length {length} is|length {length} at offset {at}"):
+    with (
+        little_memory(),
+        pytest.raises(DamagedData, match=rf"offset {at}: the length {length} is|length {length} at offset {at}"),
+    ):
         READERS[reader](with_length(at, length))
 
 
@@ -93,7 +96,7 @@ def test_a_flipped_bit_in_the_length_of_a_record_takes_no_memory(tmp_path: Path)
         file.write(LOG_HEADER + record(1) + second + record(3))
         file.truncate(80 << 20)
     offset = len(LOG_HEADER + record(1))
-    with little_memory(), log.open("rb") as file, pytest.raises(Damaged, match=rf"log.1, offset {offset}: the length"):
+    with little_memory(), log.open("rb") as file, pytest.raises(DamagedData, match=rf"log.1, offset {offset}: the length"):
         data_files.read_and_check_log_header(file, str(log))
         list(data_files.read_records(file, str(log), len(LOG_HEADER), data_files.MAX_LENGTH_BYTES))
 
@@ -104,7 +107,7 @@ def test_a_long_record_is_whole_unfinished_or_damaged(tmp_path: Path) -> None:
         log.write_bytes(LOG_HEADER + record(1) + content)
         assert len(list(txnlog.read_log(str(log), data_files.MAX_LENGTH_BYTES))) == count
     log.write_bytes(LOG_HEADER + record(1) + long[:-9] + b"x" + long[-8:])
-    with pytest.raises(Damaged, match="fails its checksum"):
+    with pytest.raises(DamagedData, match="fails its checksum"):
         list(txnlog.read_log(str(log), data_files.MAX_LENGTH_BYTES))
 
 
@@ -113,7 +116,7 @@ def test_a_damaged_snapshot_is_read_once(tmp_path: Path, monkeypatch: pytest.Mon
     read, verify = list[object](), data_files.verify_snapshot_stream
     monkeypatch.setattr(data_files, "verify_snapshot_stream", lambda *asked: read.append(asked) or verify(*asked))  # type: ignore[func-returns-value]
     with (
-        pytest.raises(Damaged, match="without its parent"),
+        pytest.raises(DamagedData, match="without its parent"),
         file_selection.open_consistent_files(file_selection.DataFolders(str(tmp_path), str(tmp_path), 99), -1),
     ):
         pass

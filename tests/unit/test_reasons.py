@@ -11,8 +11,8 @@ import pytest
 from tests.lab.situation import INSTANCES, SERVING
 from zkboot.cli import shared
 from zkboot.errors import UnknownFact
-from zkboot.loop import chores
-from zkboot.loop.turn import Turn
+from zkboot.loop import housekeeping_tasks
+from zkboot.loop.cycle import CycleResult
 from zkboot.model import Action, CanaryComparison, Decision, Mode, ReasonCode
 from zkboot.monitoring import figures
 from zkboot.policy import canary
@@ -22,7 +22,7 @@ from zkboot.remote import reasons
 from zkboot.settings.keys import Aws, Node, Settings
 
 
-def run(turn: Turn, folder: Path, monkeypatch: pytest.MonkeyPatch) -> dict[str, Any]:
+def run(turn: CycleResult, folder: Path, monkeypatch: pytest.MonkeyPatch) -> dict[str, Any]:
     """End `recover --quiet` with this turn. Return its metrics."""
     settings, sent = Settings("demo", Aws("bucket", log_group="logs"), node=Node(state_dir=str(folder))), []
     (folder / "state.json").write_text(json.dumps({"me": ["i-1", "10.0.0.1"]}))
@@ -54,18 +54,18 @@ def bad_canary() -> Decision:
     ],
 )
 def test_the_metrics_have_the_code(decision: Decision, read: tuple, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    assert reasons.of_metrics(run(Turn(None, decision, "other words"), tmp_path, monkeypatch)) == ("other words", *read)
+    assert reasons.of_metrics(run(CycleResult(None, decision, "other words"), tmp_path, monkeypatch)) == ("other words", *read)
 
 
 @pytest.mark.parametrize("warns", [True, False])
 def test_a_healthy_node_is_quiet_unless_it_warns(
     warns: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    run(Turn(None, Decision(6, Action.HEALTHY, ""), "any words", warns=warns), tmp_path, monkeypatch)
+    run(CycleResult(None, Decision(6, Action.HEALTHY, ""), "any words", warns=warns), tmp_path, monkeypatch)
     assert ("any words" in capsys.readouterr().out) == warns
 
 
-@pytest.mark.parametrize("name", chores.CHORES)
+@pytest.mark.parametrize("name", housekeeping_tasks.HOUSEKEEPING_TASKS)
 @pytest.mark.parametrize("fails", [True, False])
 def test_failed_chores_and_news_of_certificates_warn(name: str, fails: bool, monkeypatch: pytest.MonkeyPatch) -> None:
     def do(context: object) -> str:
@@ -73,6 +73,10 @@ def test_failed_chores_and_news_of_certificates_warn(name: str, fails: bool, mon
             raise UnknownFact("no answer")
         return "; news"
 
-    monkeypatch.setattr(chores, "CHORES", {name: chores.CHORES[name]._replace(do=do)})
+    monkeypatch.setattr(
+        housekeeping_tasks, "HOUSEKEEPING_TASKS", {name: housekeeping_tasks.HOUSEKEEPING_TASKS[name]._replace(run=do)}
+    )
     context = SimpleNamespace(decision=Decision(6, Action.HEALTHY, ""), settings=Settings("demo", Aws("bucket")))
-    assert chores.do_chores(cast(Any, context), cast(Any, None)).warns == (fails or name == "renew the certificate")
+    assert housekeeping_tasks.run_housekeeping(cast(Any, context), cast(Any, None)).warns == (
+        fails or name == "renew the certificate"
+    )

@@ -27,7 +27,7 @@ from zkboot.model import (
     RollingRestart,
     Server,
 )
-from zkboot.record import documents
+from zkboot.record import json_format
 
 KEY = "control/a/record.json"
 
@@ -79,7 +79,7 @@ records = st.builds(
     zk_epoch=counts,
     members=st.dictionaries(server_ids, st.builds(Claim, words, addresses, words, instants, st.integers(0, 3)), max_size=4),
     source=st.just("") | words,
-    intent=st.none() | st.builds(Intent, st.sampled_from(documents.COMMANDS), words, st.just("") | words, instants),
+    intent=st.none() | st.builds(Intent, st.sampled_from(json_format.INTENT_COMMANDS), words, st.just("") | words, instants),
     restart=st.builds(RollingRestart, st.lists(words, max_size=3).map(tuple), st.just("") | words),
     replacement=st.none() | st.builds(ReplacementRequest, words, instants),
     origin=st.none() | st.builds(GenerationOrigin, instants, counts, st.booleans(), st.none() | counts),
@@ -117,22 +117,22 @@ REPORT = Report(
 
 @given(records)
 def test_a_record_is_whole_after_a_round_trip(record: ClusterRecord) -> None:
-    assert documents.record_of_json(documents.record_to_json(record), KEY) == record
+    assert json_format.record_from_json(json_format.record_to_json(record), KEY) == record
 
 
 @given(reports)
 def test_a_report_is_whole_after_a_round_trip(report: Report) -> None:
-    assert documents.report_of_json(documents.report_to_json(report), KEY) == report
+    assert json_format.report_from_json(json_format.report_to_json(report), KEY) == report
 
 
 @given(reports, words, instants)
 def test_a_report_that_says_the_same_is_the_same_bytes(report: Report, etag: str, modified: float) -> None:
-    read_back = documents.report_of_json(documents.report_to_json(report), KEY)
-    assert documents.report_to_json(read_back._replace(etag=etag, modified=modified)) == documents.report_to_json(report)
+    read_back = json_format.report_from_json(json_format.report_to_json(report), KEY)
+    assert json_format.report_to_json(read_back._replace(etag=etag, modified=modified)) == json_format.report_to_json(report)
 
 
 def test_what_people_read() -> None:
-    shown = json.loads(documents.report_to_json(REPORT))
+    shown = json.loads(json_format.report_to_json(REPORT))
     assert shown["schema"] == 1
     assert shown["data"]["zxid"] == "0x300000001"
     assert shown["ids"] == "3-5,12"
@@ -143,14 +143,14 @@ def test_what_people_read() -> None:
             "server.12=[fd00::12]:2888:3888:observer;[fd00::12]:2181",
         ],
     }
-    text = documents.record_to_json(RECORD).decode()
+    text = json_format.record_to_json(RECORD).decode()
     assert text.splitlines()[1].startswith(' "cluster_id"'), "sorted, indented by one"
     assert json.loads(text)["members"]["12"] == {"instance_id": "i-12", "address": "fd00::12", "zone": "eu-west-1b", "claimed": 2}
 
 
 def test_a_zkboot_that_knows_no_tls_waits_at_a_record_with_members_that_speak_it() -> None:
     speaking = RECORD._replace(members={4: RECORD.members[4]._replace(tls=1), 12: RECORD.members[12]})
-    assert [json.loads(documents.record_to_json(record))["schema"] for record in (RECORD, speaking)] == [1, 2]
+    assert [json.loads(json_format.record_to_json(record))["schema"] for record in (RECORD, speaking)] == [1, 2]
 
 
 def fields_of(value: Any, name: str = "") -> list[str]:
@@ -177,10 +177,10 @@ def changed(document: Any, name: str, change: Any) -> bytes:
 
 
 def read(kind: str, body: bytes) -> ClusterRecord | Report:
-    return documents.record_of_json(body, KEY) if kind == "record" else documents.report_of_json(body, KEY)
+    return json_format.record_from_json(body, KEY) if kind == "record" else json_format.report_from_json(body, KEY)
 
 
-BODIES = {"record": documents.record_to_json(RECORD), "report": documents.report_to_json(REPORT)}
+BODIES = {"record": json_format.record_to_json(RECORD), "report": json_format.report_to_json(REPORT)}
 ALL_FIELDS = [(kind, name) for kind, body in BODIES.items() for name in fields_of(json.loads(body))]
 assert len(ALL_FIELDS) > 60
 

@@ -9,16 +9,16 @@ import pytest
 from tests.lab.situation import SERVING
 from zkboot.errors import UnknownFact
 from zkboot.host import systemd
-from zkboot.loop import repeat, rest
-from zkboot.loop.hooks import PATIENCE, keeper
-from zkboot.loop.turn import Turn
+from zkboot.loop import backoff, cycle_commands
+from zkboot.loop.cycle import CycleResult
+from zkboot.loop.lifecycle_hooks import SYSTEMD_TIMEOUT_SECONDS, make_keep_alive
 from zkboot.model import Action, ConditionAge, Decision, Group, Instance, Mode, Quorum, Unknown
-from zkboot.node_protocols import Peer
+from zkboot.node_protocols import ServerStats
 from zkboot.policy import decide_by_table
 from zkboot.policy.terms import majority_lost_condition_name
 from zkboot.record.store import record_key, report_key
 from zkboot.settings.keys import Aws, Settings
-from zkboot.world import Listed, World
+from zkboot.world import ListingEntry, World
 
 SETTINGS = Settings("demo", Aws("bucket"))
 
@@ -28,21 +28,21 @@ def test_a_member_that_is_taken_out_by_hand_does_not_say_that_it_is_terminated(m
     two_of_three = SERVING.quorum._replace(serving=frozenset({1, 3}))
     said: list[str] = []
 
-    def turn(world: World, *_: object) -> Turn:
+    def turn(world: World, *_: object) -> CycleResult:
         needed = decide_by_table(SERVING._replace(terminating=True, asked_to_leave=world.asked_to_leave, quorum=two_of_three))
-        return Turn(None, needed, needed.reason)
+        return CycleResult(None, needed, needed.reason)
 
-    monkeypatch.setattr(repeat, "turn", turn)
+    monkeypatch.setattr(cycle_commands, "run_cycle", turn)
     now = iter((0, 0, 10_000))
     clock = SimpleNamespace(monotonic=lambda: next(now), sleep=lambda seconds: None)
     world = World(*(None,) * 5, clock, None)  # type: ignore[arg-type]
-    assert repeat.leave(world, SETTINGS, lambda latest: said.append(latest.sentence)) == 3
+    assert cycle_commands.leave_and_stop(world, SETTINGS, lambda latest: said.append(latest.message)) == 3
     assert all("`zkboot leave` takes out this instance, which stays until" in text for text in said)
     assert "Auto Scaling" not in "".join(said) and said[-1].startswith("gave up after 1800 s: healthy")
 
 
 def test_the_first_pauses_are_short() -> None:
-    pauses = [rest.pause_of(SETTINGS, times) for times in (1, 2, 3, 4, 5, 100_000)]
+    pauses = [backoff.backoff_seconds(SETTINGS, times) for times in (1, 2, 3, 4, 5, 100_000)]
     assert pauses == [0.375, 0.75, 1.5, 3, 3, 3]
 
 
@@ -52,7 +52,7 @@ def test_the_first_pauses_are_short() -> None:
 def test_a_node_looks_again_when_too_few_voters_were_found_for_long_enough(row: int, seconds: float | None, left: float) -> None:
     ages = {} if seconds is None else {majority_lost_condition_name(SERVING.record.revision): ConditionAge(seconds, 0.0)}
     seen = SERVING._replace(limits=SETTINGS.limits(), condition_ages=ages)
-    assert rest.grace(Turn(seen, Decision(row, Action.WAIT, ""), "")) == left
+    assert backoff.quorum_loss_grace_seconds_left(CycleResult(seen, Decision(row, Action.WAIT, ""), "")) == left
 
 
 @pytest.mark.parametrize(("late", "longest", "beats"), [(0, 10, 100), (25, 125, 10), (400, 500, 10)])
@@ -71,11 +71,11 @@ def test_a_long_action_goes_on_although_auto_scaling_answers_late(
 
     monkeypatch.setattr(systemd, "ask_for_time", lambda seconds: asked.append(now))
     world: Any = SimpleNamespace(clock=SimpleNamespace(monotonic=lambda: now), group=SimpleNamespace(heartbeat=heartbeat))
-    keep = keeper(world, "zkboot-launch")
+    keep = make_keep_alive(world, "zkboot-launch")
     for _ in range(1000):
         now += 1
         keep()
-    assert max(b - a for a, b in pairwise(asked)) == max(b - a for a, b in pairwise(heard)) == longest < PATIENCE
+    assert max(b - a for a, b in pairwise(asked)) == max(b - a for a, b in pairwise(heard)) == longest < SYSTEMD_TIMEOUT_SECONDS
     assert len(heard) - 1 == beats
 
 
@@ -97,56 +97,64 @@ class Answers:
 
 def test_a_started_server_ends_the_pause_when_it_serves() -> None:
     address = SERVING.me.address
-    answers = Answers({address: None}, {address: Peer(Mode.NONE, 0)}, {address: Peer(Mode.LEADER, 0x100000000)})
+    answers = Answers({address: None}, {address: ServerStats(Mode.NONE, 0)}, {address: ServerStats(Mode.LEADER, 0x100000000)})
     world: Any = SimpleNamespace(clock=answers, server=SimpleNamespace(ask=answers))  # nothing else is asked
-    rest.rest(world, SETTINGS, Turn(SERVING, Decision(15, Action.BUILD_SEED, ""), ""), 1)
+    backoff.sleep_between_cycles(world, SETTINGS, CycleResult(SERVING, Decision(15, Action.BUILD_SEED, ""), ""), 1)
     assert answers.pauses == 2
 
 
-def pauses(latest: Turn, *answers: Peer | None) -> int:
+def pauses(latest: CycleResult, *answers: ServerStats | None) -> int:
     """Return after how many pauses the next turn begins, if this node's own server gives these answers."""
     told = Answers(*({SERVING.me.address: answer} for answer in answers))
     world: Any = SimpleNamespace(clock=told, server=SimpleNamespace(ask=told))
-    rest.rest(world, SETTINGS, latest, 1)
+    backoff.sleep_between_cycles(world, SETTINGS, latest, 1)
     return told.pauses
 
 
 def test_what_changed_during_the_turn_ends_the_pause_at_once() -> None:
-    copying, has_all = (Peer(mode, 0x100000001) for mode in (Mode.NONE, Mode.OBSERVER))
-    waits = Turn(SERVING, Decision(8, Action.WAIT, ""), "", peers={SERVING.me.address: copying})
+    copying, has_all = (ServerStats(mode, 0x100000001) for mode in (Mode.NONE, Mode.OBSERVER))
+    waits = CycleResult(SERVING, Decision(8, Action.WAIT, ""), "", server_stats={SERVING.me.address: copying})
     assert pauses(waits, has_all) == 0
 
 
 def test_a_node_that_decides_the_same_after_each_change_slows_down() -> None:
     rests: list[float] = []
     address, clock = SERVING.me.address, SimpleNamespace(monotonic=float, sleep=rests.append)
-    world: Any = SimpleNamespace(clock=clock, server=SimpleNamespace(ask=lambda asked: {address: Peer(Mode.LEADER, 0x100000001)}))
+    world: Any = SimpleNamespace(
+        clock=clock, server=SimpleNamespace(ask=lambda asked: {address: ServerStats(Mode.LEADER, 0x100000001)})
+    )
     for times in (3, 4, 1000):
-        rest.rest(world, SETTINGS, Turn(SERVING._replace(quorum=None), Decision(17, Action.WAIT, ""), ""), times)
+        backoff.sleep_between_cycles(
+            world, SETTINGS, CycleResult(SERVING._replace(quorum=None), Decision(17, Action.WAIT, ""), ""), times
+        )
     assert rests == [pytest.approx(0.2), SETTINGS.timing.turn_pause]
 
 
 def test_a_node_beside_the_seed_goes_on_when_the_seed_has_written() -> None:
-    started = Turn(SERVING._replace(quorum=None), Decision(16, Action.JOIN, ""), "")
-    assert pauses(started, None, Peer(Mode.OBSERVER, 0x100000000), Peer(Mode.OBSERVER, 0x100000001)) == 2
+    started = CycleResult(SERVING._replace(quorum=None), Decision(16, Action.JOIN, ""), "")
+    assert pauses(started, None, ServerStats(Mode.OBSERVER, 0x100000000), ServerStats(Mode.OBSERVER, 0x100000001)) == 2
 
 
 def test_a_seed_waits_for_the_others_after_its_proof() -> None:
     assert isinstance(SERVING.quorum, Quorum)
     alone = SERVING._replace(quorum=SERVING.quorum._replace(serving=frozenset({SERVING.quorum.leader})))
     proved = Decision(6, Action.PROVE_QUORUM, "")
-    assert rest.waits(Turn(alone, proved, "")) and not rest.waits(Turn(SERVING, proved, ""))
-    assert not rest.waits(Turn(alone._replace(group=Unknown("DescribeInstances: throttled")), proved, ""))
-    leads = [Peer(Mode.LEADER, 0x100000000 + size, 0, size) for size in (1, 1, 3)]
-    assert pauses(Turn(alone, proved, "", peers={alone.me.address: leads[0]}), *leads) == 2
+    assert backoff.is_waiting_for_change(CycleResult(alone, proved, "")) and not backoff.is_waiting_for_change(
+        CycleResult(SERVING, proved, "")
+    )
+    assert not backoff.is_waiting_for_change(
+        CycleResult(alone._replace(group=Unknown("DescribeInstances: throttled")), proved, "")
+    )
+    leads = [ServerStats(Mode.LEADER, 0x100000000 + size, 0, size) for size in (1, 1, 3)]
+    assert pauses(CycleResult(alone, proved, "", server_stats={alone.me.address: leads[0]}), *leads) == 2
 
 
 def test_the_first_instance_goes_on_when_all_have_reported_and_the_others_when_there_is_a_record() -> None:
-    reports = [Listed(report_key("demo", i), "new", 0.0) for i in ("i-1", "i-2", "i-3")]
-    record = Listed(record_key("demo"), "new", 0.0)
+    reports = [ListingEntry(report_key("demo", i), "new", 0.0) for i in ("i-1", "i-2", "i-3")]
+    record = ListingEntry(record_key("demo"), "new", 0.0)
     for me, answers in (("i-1", Answers(*(reports[:count] for count in (1, 2, 2, 3)))), ("i-2", Answers([], [], [], [record]))):
         world: Any = SimpleNamespace(clock=answers, store=SimpleNamespace(list=answers))
         instances = {i: Instance(i, "", "", "running", "Pending:Wait") for i in ("i-1", "i-2", "i-3")}
         seen = SERVING._replace(reports={}, group=Group(3, instances, True, 0.0), me=SERVING.me._replace(instance_id=me))
-        rest.rest(world, SETTINGS, Turn(seen, Decision(13, Action.WAIT, ""), ""), 1)
+        backoff.sleep_between_cycles(world, SETTINGS, CycleResult(seen, Decision(13, Action.WAIT, ""), ""), 1)
         assert answers.pauses == 3, me

@@ -16,7 +16,7 @@ from zkboot import files
 from zkboot.backup import manifest as manifests
 from zkboot.backup.manifest import MANIFEST_SUFFIX, Manifest
 from zkboot.backup.restore_source import RestoreSource
-from zkboot.errors import Unfit, UsageError
+from zkboot.errors import IncompatibleSettings, UsageError
 from zkboot.model import (
     ClusterIdentity,
     ClusterRecord,
@@ -72,7 +72,7 @@ class Site:
     def record(self, state: GenerationState = GenerationState.CREATED, source: str = "") -> None:
         scope = ClusterScope("1", "eu-west-1", "vpc", "group")
         record = ClusterRecord(0, "", IDENTITY.cluster_id, scope, IDENTITY.generation, state, "i-1", True, (), 1, {}, source)
-        records.create(self.world.store, "test", record)
+        records.create_record(self.world.store, "test", record)
 
     def replace_manifest(self, manifest: Manifest) -> None:
         self.bucket.put(f"{BACKUPS}{manifest.name}{MANIFEST_SUFFIX}", manifests.serialize_manifest(manifest))
@@ -110,14 +110,14 @@ def test_the_stream_is_measured_before_it_is_restored(site: Site) -> None:
 def test_a_backup_that_this_server_would_damage_is_refused_before_its_archive_is_read(site: Site) -> None:
     site.replace_manifest(site.manifest._replace(extended_types=True))
     site.bucket.objects.pop(site.repository.object_key(site.manifest.name, manifests.TARBALL_SUFFIX))
-    with pytest.raises(Unfit, match="extendedTypesEnabled"):
+    with pytest.raises(IncompatibleSettings, match="extendedTypesEnabled"):
         site.choose()
 
 
 def test_a_transaction_in_the_stream_that_this_server_cannot_load_is_refused(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sizing, "longest_record", lambda jute_maxbuffer: 200)
     assert site.choose(RestorePoint(zxid=BACKED_UP + 1)).last_zxid == BACKED_UP
-    with pytest.raises(Unfit, match="jute_maxbuffer"):
+    with pytest.raises(IncompatibleSettings, match="jute_maxbuffer"):
         site.choose()
 
 
@@ -167,7 +167,7 @@ def test_a_stream_that_does_not_fit_leaves_no_archive_and_blocks_no_shorter_rest
     site: Site, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (needed,) = seed_files.compute_needed_bytes_by_disk(site.manifest, site.settings).values()
-    monkeypatch.setattr(files, "room", lambda folder: needed + len(jute.records(1, STREAMED)[0]))
+    monkeypatch.setattr(files, "free_bytes", lambda folder: needed + len(jute.records(1, STREAMED)[0]))
     with pytest.raises(seed_files.SeedDiskTooSmall):
         site.download(LAST)
     assert not site.archives.list_complete_entries()

@@ -9,7 +9,7 @@ import pytest
 from kazoo import exceptions
 from kazoo.protocol.states import ZnodeStat
 
-from zkboot.errors import Stale
+from zkboot.errors import StaleState
 from zkboot.restore import live_subtree, subtree_diff, subtree_restore
 from zkboot.restore.subtree_diff import THROWAWAY_CHILD, CounterIncrement, ZnodeChange
 from zkboot.restore.subtree_restore import LiveEnsemble, PastSubtree
@@ -101,7 +101,7 @@ def test_a_refused_transaction_names_the_znode_that_it_failed_for() -> None:
         ZnodeChange("/d", EMPTY, None),
     ]
     client = Client(refusals=[[ROLLED_BACK] * 3 + [exceptions.NodeExistsError.code, NOT_TRIED]])
-    with pytest.raises(Stale, match=r"^/c was created by a client meanwhile"):
+    with pytest.raises(StaleState, match=r"^/c was created by a client meanwhile"):
         live_subtree.commit_transaction(session_of(client), changes)
 
 

@@ -36,7 +36,7 @@ def next_record(own: SimpleNamespace, reported: SimpleNamespace, date: float = 1
         view=SimpleNamespace(reports={"i-2": reported}, group=None),
         decision=SimpleNamespace(whole=False),
     )
-    return seeding.next_generation(context, GenerationState.RESTORING, "")
+    return seeding.build_next_generation_record(context, GenerationState.RESTORING, "")
 
 
 def disk(data: DiskData | None = DATA, archive: QuarantineEntry = ARCHIVE) -> SimpleNamespace:

@@ -11,7 +11,7 @@ from tests.lab.schema import checked
 from tests.lab.situation import TURN
 from zkboot.cli import output, status
 from zkboot.model import Mode, Server
-from zkboot.node_protocols import Peer
+from zkboot.node_protocols import ServerStats
 from zkboot.zookeeper.protocol import four_letter_words
 
 FIGURES = b"zk_quorum_size\t3\nzk_synced_followers\t2\n"
@@ -43,7 +43,7 @@ def test_a_leader_whose_figures_are_late_still_leads(monkeypatch: pytest.MonkeyP
     monkeypatch.setattr(four_letter_words, "send_mntr", lambda serving, _: four_letter_words.send_word(b"mntr", serving, 0.05))
     with leader(silent) as endpoint:
         peer = four_letter_words.query_server_stats([endpoint], 30)[endpoint]
-    assert peer is not None and peer.mode is Mode.LEADER and peer.late
+    assert peer is not None and peer.mode is Mode.LEADER and peer.mntr_timed_out
 
 
 @pytest.mark.parametrize("whole", [True, False], ids=["whole", "cut off"])
@@ -69,6 +69,8 @@ def test_an_answer_that_has_begun_is_read_to_its_end_in_little_memory() -> None:
 
 
 def test_a_leader_whose_answer_is_cut_off_still_leads() -> None:
-    peer = Peer(Mode.LEADER, 1)
-    assert four_letter_words.add_leader_metrics(peer, "zk_version\t3.9\nzk_server_state\tleader\n") == peer._replace(late=True)
+    peer = ServerStats(Mode.LEADER, 1)
+    assert four_letter_words.add_leader_metrics(peer, "zk_version\t3.9\nzk_server_state\tleader\n") == peer._replace(
+        mntr_timed_out=True
+    )
     assert four_letter_words.add_leader_metrics(peer, four_letter_words.NOT_SERVING_TEXT) is None

@@ -9,8 +9,8 @@ import pytest
 
 from tests.lab.zk_data import own, tree, write_snapshot, znode
 from zkboot import files
-from zkboot.actions.server import configure
-from zkboot.loop.quorum_discovery import assemble
+from zkboot.actions.local_server import write_server_config
+from zkboot.loop.quorum_discovery import build_quorum
 from zkboot.model import ClusterIdentity, Configuration, Server
 from zkboot.settings import loading, sizing
 from zkboot.upkeep import schedule
@@ -34,11 +34,11 @@ def new_disk(root: Path, given: dict[str, str]) -> NodeDisk:
 def start_beside(disk: NodeDisk, znodes: int | None) -> None:
     """Configure the server as a turn does that has found a leader with so many znodes, or no leader."""
     leader = four_letter_words.parse_srvr(f"Zxid: 0x100000007\nMode: leader\nNode count: {znodes}\n")
-    quorum = assemble("10.0.0.1", {"10.0.0.1": leader}, MEMBERS, True) if znodes else None
+    quorum = build_quorum("10.0.0.1", {"10.0.0.1": leader}, MEMBERS, True) if znodes else None
     context: Any = SimpleNamespace(
         view=SimpleNamespace(quorum=quorum), world=SimpleNamespace(disk=disk), decision=SimpleNamespace(aside=False)
     )
-    configure(context, "a-password")
+    write_server_config(context, "a-password")
 
 
 def written(root: Path) -> dict[str, str]:
@@ -93,7 +93,7 @@ def test_a_full_root_disk_keeps_no_server_down_whose_tree_has_grown(tmp_path: Pa
         raise OSError(errno.ENOSPC, "No space left on device")
 
     start_beside(disk := new_disk(tmp_path, {}), 5)
-    monkeypatch.setattr(files, "write", full)
+    monkeypatch.setattr(files, "write_atomically", full)
     start_beside(disk, 3_000_000)
     assert written(tmp_path) == USUAL
 

@@ -11,7 +11,7 @@ from zkboot.backup import manifest as manifests
 from zkboot.backup.manifest import MANIFEST_SUFFIX, TARBALL_SUFFIX
 from zkboot.backup.restore_source import parse_restore_source
 from zkboot.backup.store import ObjectListing
-from zkboot.errors import Denied
+from zkboot.errors import AccessDenied
 from zkboot.model import ClusterIdentity, GenerationOrigin
 from zkboot.stream import lineage_markers, point_in_time, search
 from zkboot.stream.lineage_markers import LineageMarker
@@ -41,7 +41,7 @@ class Known(Cluster):
     def begin(self, zxid: int, parent: int, name: str = "") -> None:
         """The next generation begins, and makes three transactions."""
         self.generation, self.epoch = self.generation + 1, self.epoch + 65_536
-        self.backups.begin(
+        self.backups.write_lineage(
             ClusterIdentity("c", self.generation), GenerationOrigin(0.0, zxid, parent=parent), name and BACKUPS + name
         )
         self.history, self.after = [Written(zxid, self.now)], zxid
@@ -62,9 +62,12 @@ def test_an_import_and_the_writes_after_it_come_back(last: int) -> None:
     name, until = cluster.imported(last), cluster.now
     cluster.begin(last, 0, name)
     assert cluster.found() == ("other", [one.zxid for one in cluster.history])
-    newest, end = cluster.backups.newest("c"), cluster.history[-1].zxid
+    newest, end = cluster.backups.find_newest_restorable("c"), cluster.history[-1].zxid
     assert newest is not None and (newest.name, newest.identity, newest.zxid) == (name, ClusterIdentity("c", 2), end)
-    for again in (cluster.backups.backup(BACKUPS + newest.source_name), cluster.backups.reaching("c", end)):
+    for again in (
+        cluster.backups.describe_backup(BACKUPS + newest.source_name),
+        cluster.backups.find_restorable_ending_at("c", end),
+    ):
         assert again is not None and again._replace(age=0) == newest._replace(age=0)
     assert parse_restore_source(BACKUPS + newest.source_name).backup_path == BACKUPS + name
     assert cluster.found(point_in_time.RestorePoint("then", timestamp=until + 5)) == ("c", [E1 + 2, E1 + 3, E1 + 4, E1 + 5])
@@ -81,9 +84,9 @@ def test_a_restore_to_before_the_import_continues_the_first_history() -> None:
 def test_replaced_data_does_not_pass_for_the_new_generation(zxid: int) -> None:
     cluster = Known()
     cluster.begin(zxid, 0)
-    newest = cluster.backups.newest("c")
+    newest = cluster.backups.find_newest_restorable("c")
     assert newest is not None and newest.identity.generation == 1
-    assert cluster.backups.reaching("c", cluster.history[-1].zxid) is None
+    assert cluster.backups.find_restorable_ending_at("c", cluster.history[-1].zxid) is None
 
 
 def test_a_gap_leaves_the_data_in_the_generation_that_it_reaches() -> None:
@@ -92,7 +95,7 @@ def test_a_gap_leaves_the_data_in_the_generation_that_it_reaches() -> None:
     for key in [key for key in cluster.bucket.objects if f"/{2:08}/" in key]:
         cluster.bucket.delete(key)
     cluster.put(1, cluster.epoch << 32, cluster.history[1:])
-    newest = cluster.backups.newest("c")
+    newest = cluster.backups.find_newest_restorable("c")
     assert newest is not None and (newest.identity.generation, newest.zxid) == (1, E1 + 3)
 
 
@@ -115,11 +118,11 @@ def test_a_stream_that_may_not_be_listed_is_not_empty(monkeypatch: pytest.Monkey
 
     def refusing(prefix: str, after: str = "") -> ObjectListing:
         if prefix.startswith(STREAMS):
-            raise Denied("s3:ListBucket: AccessDenied")
+            raise AccessDenied("s3:ListBucket: AccessDenied")
         return listing(prefix, after)
 
     monkeypatch.setattr(cluster.bucket, "list", refusing)
-    newest = cluster.backups.newest("c")
+    newest = cluster.backups.find_newest_restorable("c")
     assert newest is not None and newest.age is None and "AccessDenied" in newest.stream_read_error
     assert "AccessDenied" in search.find_restore_chain(repository(cluster.bucket), point_in_time.LATEST, "c").gap_reason
 

@@ -133,7 +133,7 @@ def test_a_stream_without_its_backup_leaves_the_newest_backup_alone() -> None:
         search.find_restore_chain(repository(cluster.bucket), point_in_time.LATEST, "c")
     (second,) = catalogue.read_catalogue(cluster.bucket, BACKUPS).entries
     cluster.bucket.put(f"{BACKUPS}{second.name}{VERIFIED_SUFFIX}", b"")
-    newest = node_backups(cluster.bucket, SETTINGS).newest("c")
+    newest = node_backups(cluster.bucket, SETTINGS).find_newest_restorable("c")
     assert newest and newest.name == second.name and not newest.streamed
 
 
@@ -178,11 +178,11 @@ def test_a_backup_that_differed_gives_way_to_the_older_one_and_the_stream() -> N
     cluster, first, second = backed_up_twice()
     bucket, backups = cluster.bucket, node_backups(cluster.bucket, SETTINGS)
     bucket.put(f"{BACKUPS}{second}{DIFFERS_SUFFIX}", b"")
-    newest = backups.newest("c")
+    newest = backups.find_newest_restorable("c")
     assert newest and (newest.name, newest.zxid) == (first, cluster.history[-1].zxid)
     assert find_best_chain(repository(bucket), point_in_time.LATEST, "c").entry.name == first
     bucket.put(f"{BACKUPS}{first}{DIFFERS_SUFFIX}", b"")
-    newest = backups.newest("c")
+    newest = backups.find_newest_restorable("c")
     assert newest and newest.age is None, "only an operator restores it"
     assert find_best_chain(repository(bucket), point_in_time.LATEST, "c").entry.name == second
 

@@ -20,15 +20,15 @@ def test_the_rest_of_a_log_counts_only_for_those_who_name_its_transaction(tmp_pa
     zk_data.write_log(tmp_path / "version-2", range(E1 + 1, E1 + 21))
     backups = node_backups(bucket, SETTINGS._replace(node=Node(data_dir=str(tmp_path), data_log_dir=str(tmp_path))))
     before = set(bucket.objects)
-    assert backups.reaching("c", E1 + 20) is None
-    backups.send_rest(ClusterIdentity("c", 1), 2, E1 + 20)
+    assert backups.find_restorable_ending_at("c", E1 + 20) is None
+    backups.upload_log_tail(ClusterIdentity("c", 1), 2, E1 + 20)
     assert set(bucket.objects) - before == {f"{STREAMS}c/00000001/{E1 + 15:016x}-{E1 + 20:016x}-2.gz.rest"}
-    newest = backups.newest("c")
+    newest = backups.find_newest_restorable("c")
     assert newest and newest.zxid == E1 + 15
     for zxid in (E1 + 10, E1 + 18, E1 + 20):
-        found = backups.reaching("c", zxid)
-        assert found and found.zxid == zxid and backups.backup(BACKUPS + found.source_name) == found._replace(age=0.0)
-    assert backups.reaching("c", E1 + 21) is None
+        found = backups.find_restorable_ending_at("c", zxid)
+        assert found and found.zxid == zxid and backups.describe_backup(BACKUPS + found.source_name) == found._replace(age=0.0)
+    assert backups.find_restorable_ending_at("c", E1 + 21) is None
 
 
 @pytest.mark.parametrize("kept", [12, 15, 18], ids=["left some out", "has the same", "has more"])

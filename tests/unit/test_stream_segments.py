@@ -6,7 +6,7 @@ import random
 import pytest
 
 from tests.lab import zk_data
-from zkboot.errors import Damaged
+from zkboot.errors import DamagedData
 from zkboot.model import ClusterIdentity
 from zkboot.stream import segments
 from zkboot.stream.log_shipping import find_contiguous_end_zxid
@@ -48,7 +48,7 @@ def test_a_segment_gives_back_its_records_and_any_damage_is_found() -> None:
     assert list(segments.decode_records(segments.encode_segment([]), "k")) == []
     plain = gzip.decompress(content)
     for damaged in (content[:-9], b"", b"no gzip", gzip.compress(plain[:-1]), gzip.compress(plain[:60] + b"?" + plain[61:])):
-        with pytest.raises(Damaged, match=r"^k\b"):
+        with pytest.raises(DamagedData, match=r"^k\b"):
             list(segments.decode_records(damaged, "k"))
 
 

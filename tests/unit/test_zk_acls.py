@@ -8,7 +8,7 @@ import pytest
 
 from tests.lab.zk_data import LOG_HEADER, WHOLE, record, text, tree, write_snapshot, znode
 from zkboot.backup import file_selection
-from zkboot.errors import Damaged
+from zkboot.errors import DamagedData
 from zkboot.zookeeper.data import acl_repair, folder_contents
 from zkboot.zookeeper.file_formats import data_files, snappy, znode_tree
 from zkboot.zookeeper.file_formats.transactions import CREATE, SET_ACL, SET_DATA, Acl
@@ -102,7 +102,7 @@ def test_a_snapshot_that_went_bad_gets_no_new_seal(tmp_path: Path) -> None:
     path = write_snapshot(tmp_path / "version-2", 1, content=LACKING)
     facts, damaged = data_files.verify_snapshot_file(str(path)), path.read_bytes().replace(b"data", b"ants")
     path.write_bytes(damaged)
-    with pytest.raises(Damaged, match="no longer matches its seal"):
+    with pytest.raises(DamagedData, match="no longer matches its seal"):
         acl_repair.add_missing_acl_lists(facts, str(path.parent), str(path.parent), LARGEST)
     assert path.read_bytes() == damaged
 

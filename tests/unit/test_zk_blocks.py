@@ -4,7 +4,7 @@ import pytest
 
 from tests.unit import jute
 from tests.unit.jute import Transaction
-from zkboot.errors import Damaged
+from zkboot.errors import DamagedData
 from zkboot.zookeeper.file_formats import log_blocks, transactions
 from zkboot.zookeeper.file_formats.data_files import CLOSE_SESSION, CREATE_SESSION
 from zkboot.zookeeper.file_formats.transactions import (
@@ -71,7 +71,7 @@ def test_only_a_write_makes_a_new_backup_necessary() -> None:
 
 
 def test_a_transaction_that_cannot_be_read_is_damage() -> None:
-    with pytest.raises(Damaged, match="not a transaction"):
+    with pytest.raises(DamagedData, match="not a transaction"):
         list(block_of(Transaction(CREATE, b"")).iter_operations())
-    with pytest.raises(Damaged, match="type 99"):
+    with pytest.raises(DamagedData, match="type 99"):
         transactions.decode_effect(next(block_of(Transaction(99, b"")).iter_records()), "a log")

@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
-from zkboot.errors import HALTED, SettingsError, UnknownFact, Unsupported
+from zkboot.errors import EXIT_HALTED, SettingsError, UnknownFact, UnsupportedSetup
 from zkboot.model import Configuration, Mode, Reconfiguration, Role, Server, TlsStage
-from zkboot.node_protocols import Peer
+from zkboot.node_protocols import ServerStats
 from zkboot.settings import sizing
 from zkboot.settings.keys import Aws, Settings, Zookeeper
 from zkboot.zookeeper.config import dynamic_config, tls_files, zoo_cfg
@@ -71,9 +71,9 @@ def test_what_votes_cannot_be_counted_by_is_refused(text: str) -> None:
 
 @pytest.mark.parametrize("line", ["group.1=1:2:3", "weight.1=2"])
 def test_weighted_votes_are_for_an_operator_to_change(line: str) -> None:
-    with pytest.raises(Unsupported, match=f"{line}: zkboot counts each voter as one") as found:
+    with pytest.raises(UnsupportedSetup, match=f"{line}: zkboot counts each voter as one") as found:
         dynamic_config.parse_configuration(f"server.1=10.0.0.1:2888:3888\n{line}")
-    assert found.value.exit_code == HALTED
+    assert found.value.exit_code == EXIT_HALTED
 
 
 def test_the_version_is_in_the_files_name(tmp_path: Path) -> None:
@@ -105,11 +105,13 @@ SRVR = "Zookeeper version: 3.9.5\nLatency min/avg/max: 0/0.0/0\nZxid: 0x10000000
 
 
 def test_answers() -> None:
-    assert four_letter_words.parse_srvr(SRVR.format("observer")) == Peer(Mode.OBSERVER, 0x100000007, znodes=5)
-    assert four_letter_words.parse_srvr("This ZooKeeper instance is not currently serving requests\n") == Peer(Mode.NONE, 0)
-    leader = Peer(Mode.LEADER, 1)
+    assert four_letter_words.parse_srvr(SRVR.format("observer")) == ServerStats(Mode.OBSERVER, 0x100000007, znode_count=5)
+    assert four_letter_words.parse_srvr("This ZooKeeper instance is not currently serving requests\n") == ServerStats(
+        Mode.NONE, 0
+    )
+    leader = ServerStats(Mode.LEADER, 1)
     figures = "zk_server_state\tleader\nzk_synced_followers\t3\nzk_synced_non_voting_followers\t1\nzk_quorum_size\t3\n"
-    assert four_letter_words.add_leader_metrics(leader, figures) == Peer(Mode.LEADER, 1, 2, 3)
+    assert four_letter_words.add_leader_metrics(leader, figures) == ServerStats(Mode.LEADER, 1, 2, 3)
     assert four_letter_words.add_leader_metrics(leader, "zk_server_state\tfollower\n") is None
     assert four_letter_words.add_leader_metrics(leader, "mntr is not executed because it is not in the whitelist.\n") == leader
 
@@ -198,8 +200,8 @@ def test_the_unit_keeps_what_a_person_needs_afterwards_and_never_fills_its_disk(
     unit = Settings("test", Aws("bucket"))
     alone = unit._replace(node=unit.node._replace(service="process", run_dir=jvm.LOG_FOLDER))
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(jvm.files, "listing", {lib: ["a.jar"]}.__getitem__)
-        patch.setattr(jvm.files, "room", {"/var/log": room}.__getitem__)
+        patch.setattr(jvm.files, "list_folder", {lib: ["a.jar"]}.__getitem__)
+        patch.setattr(jvm.files, "free_bytes", {"/var/log": room}.__getitem__)
         added = set(jvm.build_arguments(unit, 4096 * MIB)) - set(jvm.build_arguments(alone, 4096 * MIB))
     assert {flag.partition("=")[0] for flag in added} == {"-Xlog:gc*,safepoint:file"} | dump
 

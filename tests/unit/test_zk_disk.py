@@ -17,7 +17,7 @@ from tests.lab.zk_data import write_epochs, write_log, write_snapshot
 from zkboot import files
 from zkboot.errors import NewerSchema, UnknownFact, ZkbootError
 from zkboot.model import ClusterIdentity, Configuration, Disk, DiskData, DiskState, Report, ReportedState, Role, Server
-from zkboot.record import documents
+from zkboot.record import json_format
 from zkboot.settings.keys import Aws, Node, Settings
 from zkboot.zookeeper.config import dynamic_config, pending_config
 from zkboot.zookeeper.data import quarantine
@@ -101,7 +101,7 @@ def fill(at: Folders) -> Folders:
     dynamic_config.write_committed(str(at.conf), THREE)
     text = dynamic_config.format_with_version(FOUR)
     Path(pending_config.next_file_path(str(at.conf))).write_text(text)
-    at.disk.prepare_start(DIGEST, aside=False)
+    at.disk.write_server_config(DIGEST, set_pending_aside=False)
     return at
 
 
@@ -113,14 +113,14 @@ FULL = Disk(DiskState.DATA, identity=OLD, server_id=1, data=DiskData(1, 1, E1 + 
 
 def test_a_missing_volume_is_unknown_and_touches_nothing(folders: Folders) -> None:
     (folders.root / "volume/.zkboot-volume").unlink()
-    disk = folders.disk.read()
+    disk = folders.disk.inspect()
     assert disk.state is DiskState.UNKNOWN and "is not mounted" in disk.why
     for act in (
-        folders.disk.archive,
-        lambda: folders.disk.build_empty(OLD, 1, ALONE, 0),
+        folders.disk.quarantine_data,
+        lambda: folders.disk.build_empty_seed(OLD, 1, ALONE, 0),
         lambda: folders.disk.build_joiner(OLD, 1, THREE),
-        lambda: folders.disk.build_from_own(NEW, 1, ALONE, EPOCH),
-        lambda: folders.disk.prepare_start(DIGEST, False),
+        lambda: folders.disk.build_seed_from_own_data(NEW, 1, ALONE, EPOCH),
+        lambda: folders.disk.write_server_config(DIGEST, False),
     ):
         with pytest.raises(UnknownFact, match="not mounted"):
             act()
@@ -130,36 +130,36 @@ def test_a_missing_volume_is_unknown_and_touches_nothing(folders: Folders) -> No
 def test_a_missing_log_volume_is_unknown_and_a_blank_one_has_lost_the_log(tmp_path: Path) -> None:
     at = fill(mounted(Folders(tmp_path / "node", split=True)))
     (at.root / "logs").rename(at.root / "detached")
-    disk = at.disk.read()
+    disk = at.disk.inspect()
     assert disk.state is DiskState.UNKNOWN and f"{at.root}/logs is not mounted" in disk.why and "the log volume" in disk.why
 
     (at.root / "logs").mkdir()
     (at.root / "logs/.zkboot-volume").touch()
-    disk = at.disk.read()
+    disk = at.disk.inspect()
     assert disk.state is DiskState.DAMAGED and "with it all transactions after the snapshot 0x0" in disk.why
-    archived = at.disk.archive()
-    assert archived is not None and archived.damaged and at.disk.read().state is DiskState.EMPTY
+    archived = at.disk.quarantine_data()
+    assert archived is not None and archived.damaged and at.disk.inspect().state is DiskState.EMPTY
 
 
 def test_a_log_volume_that_is_switched_off_over_its_data_is_unknown(tmp_path: Path) -> None:
     """Without its log, the data would be an older state, and a server with it must not vote."""
     at = fill(mounted(Folders(tmp_path / "node", split=True)))
-    held = at.disk.read()
-    assert "but this server's logs are in" in at._replace(split=False).disk.read().why
+    held = at.disk.inspect()
+    assert "but this server's logs are in" in at._replace(split=False).disk.inspect().why
     (at.root / "logs").rename(at.root / "detached")
-    disk = at._replace(split=False).disk.read()
+    disk = at._replace(split=False).disk.inspect()
     assert disk.state is DiskState.UNKNOWN and "which is missing: attach the volume with these logs" in disk.why
     (at.root / "detached").rename(at.root / "logs")
-    assert at.disk.read() == held
+    assert at.disk.inspect() == held
 
 
 def test_nothing_is_empty_and_a_promise_is_remembered(folders: Folders) -> None:
-    assert folders.disk.read() == Disk(DiskState.EMPTY)
-    folders.disk.promise()
-    assert folders.disk.read() == Disk(DiskState.EMPTY, promised=True)
-    folders.disk.release()
-    folders.disk.release()
-    assert folders.disk.read() == Disk(DiskState.EMPTY)
+    assert folders.disk.inspect() == Disk(DiskState.EMPTY)
+    folders.disk.record_promise()
+    assert folders.disk.inspect() == Disk(DiskState.EMPTY, promised=True)
+    folders.disk.clear_promise()
+    folders.disk.clear_promise()
+    assert folders.disk.inspect() == Disk(DiskState.EMPTY)
 
 
 def test_a_promise_that_cannot_be_read_holds(folders: Folders, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -167,17 +167,17 @@ def test_a_promise_that_cannot_be_read_holds(folders: Folders, monkeypatch: pyte
         raise OSError(errno.EIO, os.strerror(errno.EIO))
 
     monkeypatch.setattr(files, "exists", unreadable)
-    assert folders.disk.read().promised
+    assert folders.disk.inspect().promised
 
 
 def test_the_small_state_is_kept(folders: Folders) -> None:
-    assert folders.disk.load() == {}
-    folders.disk.save({"boot": "b", "since": 1.5})
-    assert folders.disk.load() == {"boot": "b", "since": 1.5}
+    assert folders.disk.load_node_state() == {}
+    folders.disk.save_node_state({"boot": "b", "since": 1.5})
+    assert folders.disk.load_node_state() == {"boot": "b", "since": 1.5}
 
 
 def test_data_is_told_whole(folders: Folders) -> None:
-    assert fill(folders).disk.read() == FULL
+    assert fill(folders).disk.inspect() == FULL
 
 
 @pytest.mark.parametrize("error", [errno.EIO, errno.EACCES])
@@ -191,7 +191,7 @@ def test_an_error_of_the_disk_is_unknown(folders: Folders, error: int, monkeypat
         return stat(path, **kinds)
 
     monkeypatch.setattr(os, "stat", fails)
-    disk = folders.disk.read()
+    disk = folders.disk.inspect()
     assert disk.state is DiskState.UNKNOWN and os.strerror(error) in disk.why and "version-2" in disk.why
 
 
@@ -202,84 +202,84 @@ def test_a_full_disk_is_unknown(folders: Folders, monkeypatch: pytest.MonkeyPatc
     fill(folders)
     monkeypatch.setattr(os, "fsync", full)
     with pytest.raises(UnknownFact, match="/a/file: No space left"):
-        folders.disk.archive()
+        folders.disk.quarantine_data()
     monkeypatch.undo()
-    assert folders.disk.read()[:4] == FULL[:4]
+    assert folders.disk.inspect()[:4] == FULL[:4]
 
 
 def fill_up(folder: Path, monkeypatch: pytest.MonkeyPatch, but: int = 0) -> None:
     """Leave no room for new files in the folder, except for `but` files."""
-    create = files.create
+    create = files.create_private_file
 
     def full(path: str) -> int:
         if Path(path).is_relative_to(folder) and len(os.listdir(folder)) >= but:
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
         return create(path)
 
-    monkeypatch.setattr(files, "create", full)
+    monkeypatch.setattr(files, "create_private_file", full)
 
 
 def test_on_a_full_disk_the_small_state_is_kept_in_memory(folders: Folders, monkeypatch: pytest.MonkeyPatch) -> None:
     """The times in the old state may be outdated, so the old state must not be read again."""
-    folders.disk.save({"boot": "old"})
+    folders.disk.save_node_state({"boot": "old"})
     fill_up(folders.root / "state", monkeypatch)
-    folders.disk.save({"boot": "new"})
-    assert folders.disk.load() == {"boot": "new"}
+    folders.disk.save_node_state({"boot": "new"})
+    assert folders.disk.load_node_state() == {"boot": "new"}
     monkeypatch.undo()
-    folders.disk.save({"boot": "newer"})
-    assert folders.disk.load() == {"boot": "newer"}
+    folders.disk.save_node_state({"boot": "newer"})
+    assert folders.disk.load_node_state() == {"boot": "newer"}
 
 
 @pytest.mark.parametrize("text", ["", "\0\0", '{"boot": "b', "[]"])
 def test_a_damaged_small_state_stops_nothing(folders: Folders, text: str) -> None:
-    folders.disk.save({"boot": "old"})
+    folders.disk.save_node_state({"boot": "old"})
     (folders.root / "state/state.json").write_text(text)
-    assert folders.disk.load() == {}
+    assert folders.disk.load_node_state() == {}
 
 
 def test_a_full_root_disk_keeps_no_server_down_whose_settings_are_as_before(
     folders: Folders, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    fill(folders).disk.prepare_start(DIGEST, aside=True)
+    fill(folders).disk.write_server_config(DIGEST, set_pending_aside=True)
     before = (folders.conf / "zoo.cfg").read_text()
     (folders.conf / "zoo.cfg").write_text(before.replace("initLimit=11", "initLimit=12"))  # as if the tree had been larger
     fill_up(folders.conf, monkeypatch)
-    folders.disk.prepare_start(DIGEST, aside=False)
+    folders.disk.write_server_config(DIGEST, set_pending_aside=False)
     with pytest.raises(UnknownFact, match=r"/conf/zoo\.cfg: No space left"):
-        folders.disk.prepare_start("super:another=", aside=False)
+        folders.disk.write_server_config("super:another=", set_pending_aside=False)
 
 
 def test_a_newer_schema_is_unknown(folders: Folders) -> None:
     fill(folders)
     path = folders.data / "zkboot.json"
     path.write_text(path.read_text().replace('"schema": 1', '"schema": 2'))
-    disk = folders.disk.read()
+    disk = folders.disk.inspect()
     assert disk.state is DiskState.UNKNOWN and "upgrade" in disk.why
     with pytest.raises(UnknownFact):
-        folders.disk.archive()
+        folders.disk.quarantine_data()
     assert issubclass(NewerSchema, UnknownFact)
 
 
 def test_data_that_zkboot_never_named_has_no_identity(folders: Folders) -> None:
     fill(folders)
     (folders.data / "zkboot.json").unlink()
-    assert folders.disk.read() == FULL._replace(identity=None, server_id=None, myid=1)
+    assert folders.disk.inspect() == FULL._replace(identity=None, server_id=None, myid=1)
     (folders.data / "myid").unlink()
-    assert folders.disk.read() == FULL._replace(identity=None, server_id=None)
+    assert folders.disk.inspect() == FULL._replace(identity=None, server_id=None)
 
 
 def test_a_pending_configuration_ends_when_it_or_a_later_one_is_committed(folders: Folders) -> None:
     fill(folders)
     Path(pending_config.next_file_path(str(folders.conf))).unlink()  # a start does this
-    assert folders.disk.read() == FULL
+    assert folders.disk.inspect() == FULL
     # A later leader may have committed the configuration, and a power cut may have undone the file.
     write_log(folders.log / "version-2", [(2 << 32) + 1])
     write_epochs(folders.data / "version-2", 2, 2)
-    assert folders.disk.read().data == DiskData(2, 2, (2 << 32) + 1, THREE, FOUR)
+    assert folders.disk.inspect().data == DiskData(2, 2, (2 << 32) + 1, THREE, FOUR)
     for committed in (FOUR, THREE._replace(version=(2 << 32) + 1)):
         dynamic_config.write_committed(str(folders.conf), committed)
-        assert folders.disk.read().data == DiskData(2, 2, (2 << 32) + 1, committed)
-    folders.disk.prepare_start(None, aside=False)
+        assert folders.disk.inspect().data == DiskData(2, 2, (2 << 32) + 1, committed)
+    folders.disk.write_server_config(None, set_pending_aside=False)
     assert not Path(pending_config.saved_copy_path(str(folders.conf))).exists()
 
 
@@ -289,15 +289,15 @@ def test_a_pending_configuration_ends_when_it_or_a_later_one_is_committed(folder
 def test_builders_refuse_data_in_the_way(folders: Folders) -> None:
     fill(folders)
     for act in (
-        lambda: folders.disk.build_empty(OLD, 1, ALONE, 0),
+        lambda: folders.disk.build_empty_seed(OLD, 1, ALONE, 0),
         lambda: folders.disk.build_joiner(NEW, 1, THREE),
     ):
         with pytest.raises(ZkbootError, match="archive it first"):
             act()
-    assert folders.disk.read() == FULL
+    assert folders.disk.inspect() == FULL
     with pytest.raises(ZkbootError, match="below"):
-        folders.disk.build_from_own(NEW, 1, ALONE, 0)
-    assert folders.disk.read() == FULL
+        folders.disk.build_seed_from_own_data(NEW, 1, ALONE, 0)
+    assert folders.disk.inspect() == FULL
 
 
 def test_a_joiner_built_again_keeps_its_data_and_loses_a_marker(folders: Folders) -> None:
@@ -305,57 +305,57 @@ def test_a_joiner_built_again_keeps_its_data_and_loses_a_marker(folders: Folders
     (folders.log / "initialize").touch()
     watching = Configuration(0, (ME._replace(role=Role.OBSERVER), *OTHERS))
     folders.disk.build_joiner(OLD, 1, watching)
-    disk = folders.disk.read()
+    disk = folders.disk.inspect()
     assert disk.data is not None and not disk.marked
     assert (disk.data.zxid, disk.data.committed) == (E1 + 9, watching)
 
 
 def test_a_seed_is_built_from_data_without_a_pending_configuration(folders: Folders) -> None:
     pending_config.set_files_aside(str(fill(folders).conf))
-    folders.disk.build_from_own(NEW, 1, ALONE, EPOCH)
-    assert folders.disk.read().data == DiskData(EPOCH, EPOCH, E1 + 9, ALONE)
+    folders.disk.build_seed_from_own_data(NEW, 1, ALONE, EPOCH)
+    assert folders.disk.inspect().data == DiskData(EPOCH, EPOCH, E1 + 9, ALONE)
 
 
 def test_only_a_seed_is_fenced(folders: Folders) -> None:
     with pytest.raises(ZkbootError):
-        folders.disk.fence()
-    folders.disk.build_empty(OLD, 1, Configuration(0, (ME,)), 0)
-    assert folders.disk.read() == Disk(DiskState.EMPTY, identity=OLD, server_id=1, seeded=True, marked=True)
-    folders.disk.fence()
-    assert folders.disk.read().fenced
+        folders.disk.mark_commit_point_passed()
+    folders.disk.build_empty_seed(OLD, 1, Configuration(0, (ME,)), 0)
+    assert folders.disk.inspect() == Disk(DiskState.EMPTY, identity=OLD, server_id=1, seeded=True, marked=True)
+    folders.disk.mark_commit_point_passed()
+    assert folders.disk.inspect().fenced
     assert (folders.log / "initialize").exists()
 
 
 def test_a_generation_that_is_over_is_marked_until_the_next_is_built(folders: Folders) -> None:
     def look(at: Folders) -> None:
-        assert at.disk.read() in (FULL, marked)
+        assert at.disk.inspect() in (FULL, marked)
 
     marked = FULL._replace(over=True)
     with pytest.raises(ZkbootError, match="no generation"):
-        folders.disk.mark_over()
-    assert at_every_step(folders, fill, lambda at: at.disk.mark_over(), look) > 0
-    folders.disk.prepare_start(None, aside=False)
-    assert folders.disk.read() == marked
+        folders.disk.mark_generation_replaced()
+    assert at_every_step(folders, fill, lambda at: at.disk.mark_generation_replaced(), look) > 0
+    folders.disk.write_server_config(None, set_pending_aside=False)
+    assert folders.disk.inspect() == marked
     for build in (
-        lambda: folders.disk.build_from_own(NEW, 1, ALONE, EPOCH),
-        lambda: (folders.disk.archive(), folders.disk.build_joiner(NEW, 1, THREE)),
+        lambda: folders.disk.build_seed_from_own_data(NEW, 1, ALONE, EPOCH),
+        lambda: (folders.disk.quarantine_data(), folders.disk.build_joiner(NEW, 1, THREE)),
     ):
-        folders.disk.mark_over()
-        assert folders.disk.read().over
+        folders.disk.mark_generation_replaced()
+        assert folders.disk.inspect().over
         build()
-        assert folders.disk.read().identity == NEW and not folders.disk.read().over
+        assert folders.disk.inspect().identity == NEW and not folders.disk.inspect().over
 
 
 def test_a_mark_stands_while_a_build_is_unfinished(folders: Folders) -> None:
     marked = FULL._replace(over=True)
 
     def prepare(at: Folders) -> None:
-        fill(at).disk.mark_over()
+        fill(at).disk.mark_generation_replaced()
 
     def look(at: Folders) -> None:
-        assert at.disk.read() == marked or (at.disk.read().identity == NEW and not at.disk.read().over)
+        assert at.disk.inspect() == marked or (at.disk.inspect().identity == NEW and not at.disk.inspect().over)
 
-    assert at_every_step(folders, prepare, lambda at: at.disk.build_from_own(NEW, 1, ALONE, EPOCH), look) > 6
+    assert at_every_step(folders, prepare, lambda at: at.disk.build_seed_from_own_data(NEW, 1, ALONE, EPOCH), look) > 6
 
 
 def test_versions_read_each_others_generation_files(folders: Folders) -> None:
@@ -367,17 +367,17 @@ def test_versions_read_each_others_generation_files(folders: Folders) -> None:
     path = folders.data / "zkboot.json"
     fields = json.loads(path.read_text())
     path.write_text(json.dumps({key: value for key, value in fields.items() if key not in ("fenced", "over")}))
-    assert folders.disk.read() == FULL
+    assert folders.disk.inspect() == FULL
     path.write_text(json.dumps(fields | {"unheard_of": True}))
-    assert folders.disk.read() == FULL
+    assert folders.disk.inspect() == FULL
 
 
 def test_a_start_without_any_digest_is_not_made(folders: Folders) -> None:
-    folders.disk.build_empty(OLD, 1, Configuration(0, (ME,)), 0)
+    folders.disk.build_empty_seed(OLD, 1, Configuration(0, (ME,)), 0)
     with pytest.raises(UnknownFact, match="super digest"):
-        folders.disk.prepare_start(None, aside=False)
-    folders.disk.prepare_start(DIGEST, aside=False)
-    folders.disk.prepare_start(None, aside=False)
+        folders.disk.write_server_config(None, set_pending_aside=False)
+    folders.disk.write_server_config(DIGEST, set_pending_aside=False)
+    folders.disk.write_server_config(None, set_pending_aside=False)
     assert f"superDigest={DIGEST}\n" in (folders.conf / "zoo.cfg").read_text()
 
 
@@ -385,7 +385,9 @@ def test_a_joiner_may_take_as_long_for_its_first_copy_as_a_tree_that_fills_its_h
     settings = folders.settings
     NodeDisk(settings._replace(zookeeper=settings.zookeeper._replace(heap="2g"))).build_joiner(OLD, 1, THREE)
     for heap, limit in (("2g", 113), ("512m", 36)):
-        NodeDisk(settings._replace(zookeeper=settings.zookeeper._replace(heap=heap))).prepare_start(DIGEST, aside=False)
+        NodeDisk(settings._replace(zookeeper=settings.zookeeper._replace(heap=heap))).write_server_config(
+            DIGEST, set_pending_aside=False
+        )
         assert f"initLimit={limit}\n" in (folders.conf / "zoo.cfg").read_text()
     fill(folders)
     assert "initLimit=11\n" in (folders.conf / "zoo.cfg").read_text(), "its own snapshot tells"
@@ -407,8 +409,8 @@ def test_an_unfinished_first_copy_goes_and_all_else_is_kept(
     path.rename(version_2 / name).write_bytes(copy)
     write_epochs(version_2, epoch, 1)
     (version_2 / "unknown").touch()
-    folders.disk.archive()
-    assert folders.disk.read().state is DiskState.EMPTY
+    folders.disk.quarantine_data()
+    assert folders.disk.inspect().state is DiskState.EMPTY
     found = {path.name: path.read_bytes() for path in (folders.root / "volume/archive").rglob("*") if path.is_file()}
     assert "unknown" in found and found.get(name) == (copy if kept else None)
 
@@ -423,8 +425,8 @@ def test_a_first_copy_that_filled_the_disk_tells_what_to_do(folders: Folders, mo
         (quarantine.DISK_FULL_THRESHOLD_BYTES, ""),
         (0, "the leader's data does not fit into the 3 MiB that are free here: enlarge the volume, or"),
     ):
-        monkeypatch.setattr(files, "room", lambda folder, free=free: free)
-        disk = folders.disk.read()
+        monkeypatch.setattr(files, "free_bytes", lambda folder, free=free: free)
+        disk = folders.disk.inspect()
         assert disk.state is DiskState.EMPTY and disk.why.startswith(says) and bool(disk.why) == bool(says)
 
 
@@ -468,7 +470,7 @@ def at_every_step(
     kept = folders.root.with_name("kept")
     shutil.copytree(folders.root, kept)
     act(folders)
-    end = folders.disk.read()
+    end = folders.disk.inspect()
     for step in range(1000):
         shutil.rmtree(folders.root)
         shutil.copytree(kept, folders.root)
@@ -482,7 +484,7 @@ def at_every_step(
                 return step
         look(folders)
         act(folders)
-        assert unnamed(folders.disk.read()) == unnamed(end), f"after a cut before step {step}"
+        assert unnamed(folders.disk.inspect()) == unnamed(end), f"after a cut before step {step}"
     raise AssertionError("never ends")
 
 
@@ -498,23 +500,23 @@ def whole_logs(folders: Folders) -> int:
 
 def test_an_archive_is_made_or_not_begun(folders: Folders) -> None:
     def look(at: Folders) -> None:
-        disk = at.disk.read()
+        disk = at.disk.inspect()
         assert disk == FULL or (disk.state is DiskState.EMPTY and [a.zxid for a in disk.archives] == [E1 + 9])
         assert whole_logs(at) == 2
 
-    assert at_every_step(folders, fill, lambda at: at.disk.archive(), look) > 5
-    disk = folders.disk.read()
+    assert at_every_step(folders, fill, lambda at: at.disk.quarantine_data(), look) > 5
+    disk = folders.disk.inspect()
     assert disk.archives[0].identity == OLD and disk.archives[0].current_epoch == 1
     assert DIGEST in (folders.conf / "zoo.cfg").read_text()
     assert not any(DIGEST in p.read_text() for p in (folders.root / "volume/archive").rglob("zoo.cfg"))
     assert dynamic_config.list_dynamic_file_names(str(folders.conf)) == []
-    assert folders.disk.archive() is None
+    assert folders.disk.quarantine_data() is None
 
 
 def test_an_archive_has_its_generation_in_its_name_and_takes_the_configuration_along(folders: Folders) -> None:
     fill(folders)
     members = {name: (folders.conf / name).read_text() for name in dynamic_config.list_dynamic_file_names(str(folders.conf))}
-    made = folders.disk.archive()
+    made = folders.disk.quarantine_data()
     assert made is not None and made.name.startswith(f"{OLD.generation}-")
     kept = folders.root / "volume/archive" / made.name / "conf"
     assert members and {name: (kept / name).read_text() for name in members} == members
@@ -527,43 +529,43 @@ def test_a_joiner_is_built_over_an_interrupted_archive(folders: Folders) -> None
         fill(at)
         with pytest.MonkeyPatch.context() as patch, pytest.raises(Cut):
             cut_at(patch, 4)
-            at.disk.archive()
-        assert at.disk.read().state is DiskState.EMPTY
+            at.disk.quarantine_data()
+        assert at.disk.inspect().state is DiskState.EMPTY
 
     def look(at: Folders) -> None:
-        disk = at.disk.read()
+        disk = at.disk.inspect()
         assert disk.state is DiskState.EMPTY and disk.identity in (None, NEW) and len(disk.archives) == 1
 
     at_every_step(folders, prepare, lambda at: at.disk.build_joiner(NEW, 1, THREE), look)
-    assert folders.disk.read().identity == NEW and whole_logs(folders) == 2
+    assert folders.disk.inspect().identity == NEW and whole_logs(folders) == 2
 
 
 def test_an_archive_comes_back_whole(folders: Folders) -> None:
     def prepare(at: Folders) -> None:
         fill(at)
-        at.disk.archive()
+        at.disk.quarantine_data()
         at.disk.build_joiner(NEW, 1, THREE)
 
     def act(at: Folders) -> None:
-        for archive in at.disk.read().archives:
-            at.disk.bring_back(archive.name)
-        at.disk.archive() if not at.disk.read().archives and at.disk.read().state is DiskState.EMPTY else None
+        for archive in at.disk.inspect().archives:
+            at.disk.move_back_from_quarantine(archive.name)
+        at.disk.quarantine_data() if not at.disk.inspect().archives and at.disk.inspect().state is DiskState.EMPTY else None
 
     def look(at: Folders) -> None:
-        disk = at.disk.read()
+        disk = at.disk.inspect()
         back = disk.state is DiskState.DATA and not disk.archives
         assert back or (disk.state is DiskState.EMPTY and len(disk.archives) == 1)
         assert whole_logs(at) == 2
 
     at_every_step(folders, prepare, act, look)
-    disk = folders.disk.read()
+    disk = folders.disk.inspect()
     assert disk.data is not None and (disk.identity, disk.data.zxid, disk.archives) == (OLD, E1 + 9, ())
 
 
 def test_an_archive_that_is_given_up_is_there_whole_or_gone(folders: Folders) -> None:
     def prepare(at: Folders) -> None:
         fill(at)
-        at.disk.archive()
+        at.disk.quarantine_data()
 
     def act(at: Folders) -> None:
         node = at.settings.node
@@ -573,7 +575,7 @@ def test_an_archive_that_is_given_up_is_there_whole_or_gone(folders: Folders) ->
         kept.delete_marked_entries()
 
     def look(at: Folders) -> None:
-        assert not at.disk.read().archives or whole_logs(at) == 2
+        assert not at.disk.inspect().archives or whole_logs(at) == 2
 
     assert at_every_step(folders, prepare, act, look) > 3
     assert whole_logs(folders) == 0 and not [*folders.root.glob("*/archive/*")]
@@ -586,13 +588,13 @@ def test_an_empty_seed_is_built_or_is_no_ones(folders: Folders) -> None:
         write_epochs(at.data / "version-2", -1, -1)
 
     def look(at: Folders) -> None:
-        disk = at.disk.read()
+        disk = at.disk.inspect()
         assert disk.state is DiskState.EMPTY and disk.identity in (None, OLD, NEW)
         assert disk.identity != NEW or disk == seed
 
     seed = Disk(DiskState.EMPTY, identity=NEW, server_id=1, seeded=True, marked=True)
-    at_every_step(folders, prepare, lambda at: at.disk.build_empty(NEW, 1, ALONE, EPOCH), look)
-    assert folders.disk.read() == seed
+    at_every_step(folders, prepare, lambda at: at.disk.build_empty_seed(NEW, 1, ALONE, EPOCH), look)
+    assert folders.disk.inspect() == seed
     assert (folders.data / "version-2/acceptedEpoch").read_text() == f"{EPOCH}\n"
 
 
@@ -601,7 +603,7 @@ def test_a_build_from_the_own_data_is_what_was_until_it_is_whole(folders: Folder
     seed = Disk(DiskState.DATA, identity=NEW, server_id=5, seeded=True, data=DiskData(EPOCH, EPOCH, E1 + 9, alone))
 
     def look(at: Folders) -> None:
-        disk = at.disk.read()
+        disk = at.disk.inspect()
         assert disk in (FULL, seed)
         if disk == FULL:  # a start now must use the unchanged old data
             beside = Folders(at.root.with_name("beside") / "node", at.split)
@@ -609,16 +611,16 @@ def test_a_build_from_the_own_data_is_what_was_until_it_is_whole(folders: Folder
             relocated = str(beside.root)
             for path in beside.conf.glob("zoo.cfg*"):
                 path.write_text(path.read_text().replace(str(at.root), relocated))
-            beside.disk.prepare_start(None, aside=False)
-            assert beside.disk.read() == FULL
+            beside.disk.write_server_config(None, set_pending_aside=False)
+            assert beside.disk.inspect() == FULL
             assert Path(pending_config.next_file_path(str(beside.conf))).exists()
             assert not (beside.data / "zkboot-build.json").exists()
             assert (beside.data / "version-2/currentEpoch").read_text() == "1\n"
             assert (beside.data / "myid").read_text() == "1\n"
             shutil.rmtree(beside.root.parent)
 
-    assert at_every_step(folders, fill, lambda at: at.disk.build_from_own(NEW, 5, alone, EPOCH), look) > 6
-    assert folders.disk.read() == seed and not (folders.data / "zkboot-build.json").exists()
+    assert at_every_step(folders, fill, lambda at: at.disk.build_seed_from_own_data(NEW, 5, alone, EPOCH), look) > 6
+    assert folders.disk.inspect() == seed and not (folders.data / "zkboot-build.json").exists()
     assert not Path(pending_config.next_file_path(str(folders.conf))).exists()
 
 
@@ -629,11 +631,11 @@ def test_a_start_prepared_at_any_step_keeps_the_pending_configuration(folders: F
         Path(pending_config.next_file_path(str(at.conf))).unlink()  # a start does this
 
     def look(at: Folders) -> None:
-        data = at.disk.read().data
+        data = at.disk.inspect().data
         assert data is not None and data.committed == THREE
         assert data.pending == FOUR or (aside and data.pending is None)
 
-    at_every_step(folders, prepare, lambda at: at.disk.prepare_start(None, aside=aside), look)
+    at_every_step(folders, prepare, lambda at: at.disk.write_server_config(None, set_pending_aside=aside), look)
     assert Path(pending_config.next_file_path(str(folders.conf))).exists() is not aside
     if aside:
         assert "server.4" in Path(pending_config.saved_copy_path(str(folders.conf)) + ".aside").read_text()
@@ -641,16 +643,16 @@ def test_a_start_prepared_at_any_step_keeps_the_pending_configuration(folders: F
 
 def test_a_damaged_disk_without_one_whole_transaction_is_archived_and_told(folders: Folders) -> None:
     write_log(folders.log / "version-2", [E1 + 1]).write_bytes(b"no log at all" * 9)
-    damaged = folders.disk.read()
+    damaged = folders.disk.inspect()
     assert damaged.state is DiskState.DAMAGED and damaged.data is not None
     stopped = Report(
         "i-1", "10.0.0.1", ReportedState.STOPPED, None, None, 0, damaged.data.trimmed_for_report, ()
     )  # for an operator command
-    assert documents.report_of_json(documents.report_to_json(stopped), "a report") == stopped
-    made = folders.disk.archive()
+    assert json_format.report_from_json(json_format.report_to_json(stopped), "a report") == stopped
+    made = folders.disk.quarantine_data()
     assert made is not None and made.damaged and made.name.startswith("0-")
     assert (made.current_epoch, made.zxid) == (0, 0), "it must not rank above any data"
-    after = folders.disk.read()
+    after = folders.disk.inspect()
     assert after.state is DiskState.EMPTY and after.archives == (made,)
     report = Report("i-1", "10.0.0.1", ReportedState.STOPPED, None, None, 0, None, after.archives)
-    assert documents.report_of_json(documents.report_to_json(report), "a report").archives == (made,)
+    assert json_format.report_from_json(json_format.report_to_json(report), "a report").archives == (made,)

@@ -49,7 +49,7 @@ def test_the_snapshot_to_begin_with(
 def loaded_by_a_start(data: Path) -> int:
     """Prepare a start as a member does, and return the zxid of the newest snapshot that its server then finds."""
     node = Node(conf_dir=f"{data}/conf", data_dir=str(data), data_log_dir=str(data), run_dir=f"{data}/run", volume="")
-    NodeDisk(Settings("test", Aws("bucket"), node)).prepare_start("super:digest=", aside=False)
+    NodeDisk(Settings("test", Aws("bucket"), node)).write_server_config("super:digest=", set_pending_aside=False)
     return data_files.list_data_files(f"{data}/version-2", data_files.SNAPSHOT_PREFIX)[-1].zxid
 
 

@@ -23,7 +23,7 @@ from tests.lab.zk_data import (
     znode,
 )
 from zkboot.backup import file_selection
-from zkboot.errors import Damaged, UnknownFact
+from zkboot.errors import DamagedData, UnknownFact
 from zkboot.settings import sizing
 from zkboot.zookeeper.data import folder_contents
 from zkboot.zookeeper.data.folder_contents import FolderContents
@@ -86,7 +86,7 @@ def test_no_flipped_bit_passes_for_another_log(tmp_path: Path, data: st.DataObje
         return
     try:
         found = zxids(path)
-    except Damaged as error:
+    except DamagedData as error:
         assert str(error).startswith(f"{path}, offset ")
     else:  # after the records, this is the torn beginning of another record
         assert found == list(range(E1 + 1, E1 + 6)) and at >= len(content) - 64
@@ -98,7 +98,7 @@ def test_bytes_after_the_end_are_damage(tmp_path: Path) -> None:
     with open(path, "r+b") as file:
         file.seek(size - 100)
         file.write(b"x")
-    with pytest.raises(Damaged, match=f"offset {size - 100}: bytes after the end"):
+    with pytest.raises(DamagedData, match=f"offset {size - 100}: bytes after the end"):
         zxids(path)
 
 
@@ -144,7 +144,7 @@ def test_no_flipped_bit_passes_for_a_snapshot(tmp_path: Path, data: st.DataObjec
     content = bytearray(path.read_bytes())
     content[data.draw(st.integers(0, len(content) - 1))] ^= 1 << data.draw(st.integers(0, 7))
     path.write_bytes(content)
-    with pytest.raises(Damaged, match="offset"):
+    with pytest.raises(DamagedData, match="offset"):
         data_files.verify_snapshot_file(str(path))
 
 
@@ -157,14 +157,14 @@ def test_no_cut_snapshot_passes_but_where_an_older_version_ends(tmp_path: Path) 
         if size in after_each_seal:
             assert data_files.verify_snapshot_file(str(path)).zxid == E1 + 5
         else:
-            with pytest.raises(Damaged):
+            with pytest.raises(DamagedData):
                 data_files.verify_snapshot_file(str(path))
 
 
 @pytest.mark.parametrize("words", UNLOADABLE)
 def test_a_right_checksum_over_a_tree_that_no_server_loads_is_damage(tmp_path: Path, words: str) -> None:
     path = write_snapshot(tmp_path, E1 + 5, content=UNLOADABLE[words])
-    with pytest.raises(Damaged, match=rf"{path}, offset \d+: {words}"):
+    with pytest.raises(DamagedData, match=rf"{path}, offset \d+: {words}"):
         data_files.verify_snapshot_file(str(path))
 
 
@@ -183,9 +183,9 @@ def test_a_cut_compressed_snapshot_is_damaged(tmp_path: Path) -> None:
     path = write_snapshot(tmp_path, E1 + 5, data=os.urandom(5000))
     compressed = path.with_name(path.name + ".gz")
     compressed.write_bytes(gzip.compress(path.read_bytes())[:3000])
-    with pytest.raises(Damaged, match="gzip"):
+    with pytest.raises(DamagedData, match="gzip"):
         data_files.verify_snapshot_file(str(compressed))
-    with pytest.raises(Damaged, match="Snappy"):
+    with pytest.raises(DamagedData, match="Snappy"):
         data_files.verify_snapshot_file(str(path.rename(path.with_name(path.name + ".snappy"))))
 
 
@@ -291,7 +291,7 @@ def test_what_only_a_damaged_snapshot_held_is_missing(tmp_path: Path, later: Ite
         return
     wrong = "those between are missing" if later else "a damaged snapshot held 0x100000009"
     assert held.zxid == E1 + 4 and wrong in held.damage
-    with pytest.raises(Damaged, match=wrong), file_selection.open_consistent_files(source, 0):
+    with pytest.raises(DamagedData, match=wrong), file_selection.open_consistent_files(source, 0):
         pass
 
 

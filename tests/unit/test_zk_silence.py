@@ -12,7 +12,7 @@ import pytest
 from zkboot.errors import UnknownFact
 from zkboot.model import Mode
 from zkboot.monitoring import figures
-from zkboot.node_protocols import Peer
+from zkboot.node_protocols import ServerStats
 from zkboot.settings import loading, properties
 from zkboot.settings.keys import Settings
 from zkboot.zookeeper.config import dynamic_config, zoo_cfg
@@ -80,7 +80,7 @@ def options(end: socket.socket) -> tuple[int, int]:
 
 
 def test_the_leaders_end_gets_the_options_only_when_the_other_server_serves(ends: Ends, monkeypatch: pytest.MonkeyPatch) -> None:
-    for answer, of_leader in ((None, OFF), (Peer(Mode.NONE, 0), OFF), (Peer(Mode.FOLLOWER, 1), ON)):
+    for answer, of_leader in ((None, OFF), (ServerStats(Mode.NONE, 0), OFF), (ServerStats(Mode.FOLLOWER, 1), ON)):
         monkeypatch.setattr(four_letter_words, "query_server_stats", lambda asked, _, answer=answer: dict.fromkeys(asked, answer))
         tcp_timeouts.apply_to_quorum_connections(ends.settings)
         assert [options(end) for end in ends[1:]] == [ON, of_leader, OFF]

@@ -4,7 +4,7 @@ import io
 
 import pytest
 
-from zkboot.errors import Damaged
+from zkboot.errors import DamagedData
 from zkboot.zookeeper.file_formats import snappy
 
 LONG = bytes(range(256)) + b"more"
@@ -24,7 +24,7 @@ def content_of(*blocks: bytes) -> bytes:
 @pytest.mark.parametrize(("block", "content"), BLOCKS.values(), ids=list(BLOCKS))
 def test_a_block_is_expanded_and_a_cut_one_is_damage(block: bytes, content: bytes) -> None:
     assert content_of(block, block) == content * 2
-    with pytest.raises(Damaged, match="incomplete or damaged"):
+    with pytest.raises(DamagedData, match="incomplete or damaged"):
         content_of(block[:3])
 
 

@@ -8,7 +8,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from tests.lab.zk_data import LOG_HEADER, record, write_log
-from zkboot.errors import Damaged
+from zkboot.errors import DamagedData
 from zkboot.zookeeper.file_formats import data_files, txnlog
 
 LARGEST = 100_000
@@ -157,7 +157,7 @@ def test_an_unfinished_record_ends_the_log_only_if_zeros_follow_it(tmp_path: Pat
     path.write_bytes(unfinished + bytes(100))
     assert [whole.zxid for whole in txnlog.read_log(str(path), 4 * data_files.CHUNK_BYTES)] == [E1 + 1]
     path.write_bytes(unfinished + b"?" + bytes(100))
-    with pytest.raises(Damaged, match="bytes after the end"):
+    with pytest.raises(DamagedData, match="bytes after the end"):
         list(txnlog.read_log(str(path), 4 * data_files.CHUNK_BYTES))
 
 
@@ -171,7 +171,7 @@ def test_a_length_that_reaches_into_the_zeros_is_not_taken_for_an_unfinished_rec
         + whole[txnlog.RECORD_HEADER_BYTES :]
         + bytes(100)
     )
-    with pytest.raises(Damaged, match="the length of a record is wrong"):
+    with pytest.raises(DamagedData, match="the length of a record is wrong"):
         list(txnlog.read_log(str(path), LARGEST))
 
 
@@ -180,6 +180,6 @@ def test_a_record_that_is_too_short_for_a_transaction_does_not_end_a_tear(tmp_pa
     path = write_log(tmp_path, [E1 + 0x41], padding=0)
     short = data_files.encode_record(record(E1 + 0x42)[12:31])
     path.write_bytes(path.read_bytes() + short[:20] + short + bytes(1000))
-    with pytest.raises(Damaged) as raised:
+    with pytest.raises(DamagedData) as raised:
         list(txnlog.read_log(str(path), LARGEST))
     assert not isinstance(raised.value, txnlog.TornLog)

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import NamedTuple
 
-from zkboot.errors import Stale
+from zkboot.errors import StaleState
 from zkboot.model import ClusterRecord, Decision, LocalNode, Observation
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.settings.loading import Settings
@@ -15,16 +15,16 @@ class ActionContext(NamedTuple):
 
     world: World
     settings: Settings
-    seen: Observation
+    observation: Observation
     view: ClusterView
-    etag: str  # of the record as it was observed
+    record_etag: str  # of the record as it was observed
     decision: Decision
-    tell: Callable[[str], None]  # logs a message now, before a step that takes long or ends this machine
-    keep: Callable[[], None]  # called repeatedly during a long step, so that Auto Scaling and systemd keep waiting
+    log: Callable[[str], None]  # logs a message now, before a step that takes long or ends this machine
+    keep_alive: Callable[[], None]  # called repeatedly during a long step, so that Auto Scaling and systemd keep waiting
 
     @property
-    def me(self) -> LocalNode:
-        return self.seen.me
+    def this_instance(self) -> LocalNode:
+        return self.observation.me
 
     @property
     def record(self) -> ClusterRecord:
@@ -32,16 +32,16 @@ class ActionContext(NamedTuple):
         return self.view.record
 
 
-def password(a: ActionContext) -> str:
+def read_super_password(context: ActionContext) -> str:
     """Return the super user's password from SSM. Raises StaleState if the parameter does not exist."""
-    found = a.world.store.secret(a.settings.aws.secret)
-    name = a.settings.aws.secret
-    if found is None and a.view.record is not None and a.view.record.started:
-        raise Stale(
-            f"waiting: the parameter {name} is missing in SSM, and without it no member can join or leave. Create it again as a "
+    secret = context.world.store.get_secret(context.settings.aws.secret)
+    parameter_name = context.settings.aws.secret
+    if secret is None and context.view.record is not None and context.view.record.started:
+        raise StaleState(
+            f"waiting: the parameter {parameter_name} is missing in SSM, and without it no member can join or leave. Create it again as a "
             "SecureString with a new value. Then run `systemctl stop zookeeper` on one member after the other; recovery starts "
             "each server with the new value"
         )
-    if found is None:
-        raise Stale(f"waiting: the seed has not created the parameter {name} yet")
-    return found
+    if secret is None:
+        raise StaleState(f"waiting: the seed has not created the parameter {parameter_name} yet")
+    return secret

@@ -17,11 +17,11 @@ from botocore.exceptions import ClientError
 
 from zkboot.aws.session import Clients, asking, code_of, date_of, get_object, listed
 from zkboot.backup.store import ObjectListing
-from zkboot.errors import Damaged, Stale
+from zkboot.errors import DamagedData, StaleState
 from zkboot.settings import aws_keys
 from zkboot.settings.keys import Settings
 from zkboot.steps import step
-from zkboot.text import mib
+from zkboot.text import format_size
 
 CREDENTIALS_FILE = "/etc/zkboot/credentials"  # holds the settings' profiles, as systemd units cannot read root's home
 MIB = 1 << 20
@@ -74,7 +74,9 @@ class Bucket:
         largest = LARGEST_JSON if key.endswith(".json") else self._largest_segment
         if answer["ContentLength"] > largest:
             answer["Body"].close()
-            raise Damaged(f"{self._name(key)} has {mib(answer['ContentLength'])}, and may have at most {mib(largest)}")
+            raise DamagedData(
+                f"{self._name(key)} has {format_size(answer['ContentLength'])}, and may have at most {format_size(largest)}"
+            )
         return bytes(answer["Body"].read())
 
     def _put(self, key: str, body: bytes, content_type: str) -> None:
@@ -136,7 +138,7 @@ class S3Backups(Bucket):
         with asking("s3:GetObject", self._name(key)):
             answer = get_object(self._s3, self.bucket, key)
             if answer is None:
-                raise Damaged(f"{self._name(key)} does not exist, although its manifest does")
+                raise DamagedData(f"{self._name(key)} does not exist, although its manifest does")
             yield from answer["Body"].iter_chunks(MIB)
 
     def upload(self, key: str, size: int) -> "S3Upload":
@@ -259,6 +261,6 @@ class S3Upload:
     def _expect_there(self, error: ClientError) -> None:
         """Raise `StaleState` if the upload no longer exists: another node has taken over the lease and aborted the upload."""
         if code_of(error) == "NoSuchUpload":
-            raise Stale(
+            raise StaleState(
                 f"the upload of {self._name} was aborted by another node, because this node did not renew its lease in time"
             ) from error

@@ -11,7 +11,7 @@ from zkboot.aws.session import asking, clients, code_of, date_of
 from zkboot.errors import UnknownFact
 from zkboot.model import Group, Instance
 from zkboot.settings.loading import Settings
-from zkboot.world import HookWait, Metadata
+from zkboot.world import HookWaitPeriod, MetadataApi
 
 NO_HOOK_WAITS = "No active Lifecycle Action found"  # the text of a ValidationError if no hook is waiting
 # EC2 answers FilterLimitExceeded if the filters of one request have more values (EC2 User Guide, "Find your resources").
@@ -43,13 +43,13 @@ class AutoScaling:
     It implements `zkboot.world.AutoScalingApi`.
     """
 
-    def __init__(self, settings: Settings, metadata: Metadata) -> None:
+    def __init__(self, settings: Settings, metadata: MetadataApi) -> None:
         self._metadata = metadata
         self._clients = clients(settings.aws)
         self._observers = frozenset[str]()  # the instances of the observers' group, as last described
 
-    def describe(self, instance_ids: frozenset[str]) -> Group:
-        me = self._metadata.me().instance_id
+    def describe_group(self, instance_ids: frozenset[str]) -> Group:
+        me = self._metadata.get_instance_identity().instance_id
         group = self._groups()
         members = group.instances
         others = sorted({*instance_ids, *members} - {me})
@@ -75,7 +75,7 @@ class AutoScaling:
         of other zones, by their ids ("DescribeInstances" in its API reference). If EC2 does not answer for an instance, the
         instance gets the state `unknown`. Raises `original_error` if EC2 does not answer for this node's own zone either.
         """
-        me = self._metadata.me()
+        me = self._metadata.get_instance_identity()
         members = group.instances
         zones: dict[str, list[str]] = {me.zone: [me.instance_id]}
         for i in others:
@@ -92,14 +92,14 @@ class AutoScaling:
         told = {i: _in_group(found, members.get(i)) for i, found in known.items()}
         return group._replace(instances={**told, **unknown}, date=date, template="")
 
-    def complete(self, hook: str, instance_id: str = "") -> bool:
+    def complete_hook(self, hook: str, instance_id: str = "") -> bool:
         return self._end_wait(hook, "CONTINUE", instance_id)
 
-    def abandon(self, hook: str, instance_id: str = "") -> bool:
+    def abandon_hook(self, hook: str, instance_id: str = "") -> bool:
         return self._end_wait(hook, "ABANDON", instance_id)
 
-    def set_unhealthy(self) -> None:
-        me = self._metadata.me().instance_id
+    def set_instance_unhealthy(self) -> None:
+        me = self._metadata.get_instance_identity().instance_id
         with asking("autoscaling:SetInstanceHealth", me):
             self._client.set_instance_health(InstanceId=me, HealthStatus="Unhealthy", ShouldRespectGracePeriod=False)
 
@@ -107,12 +107,12 @@ class AutoScaling:
         with asking("autoscaling:CompleteLifecycleAction", f"the hook {hook} of {self._group_of(instance_id)}"):
             return self._of_hook(self._client.complete_lifecycle_action, hook, instance_id, LifecycleActionResult=result)
 
-    def heartbeat(self, hook: str) -> None:
+    def send_hook_heartbeat(self, hook: str) -> None:
         with asking("autoscaling:RecordLifecycleActionHeartbeat", f"the hook {hook} of {self._own}"):
             self._of_hook(self._client.record_lifecycle_action_heartbeat, hook)
 
-    def wait(self, hook: str) -> HookWait | None:
-        me = self._metadata.me().instance_id
+    def get_hook_wait_period(self, hook: str) -> HookWaitPeriod | None:
+        me = self._metadata.get_instance_identity().instance_id
         with asking("autoscaling:DescribeLifecycleHooks", f"the hook {hook} of {self._own}"):
             found = self._client.describe_lifecycle_hooks(AutoScalingGroupName=self._own, LifecycleHookNames=[hook])
             if not found["LifecycleHooks"]:
@@ -125,9 +125,9 @@ class AutoScaling:
             if newest is None or newest["Description"].startswith("Terminating") is not terminates:
                 return None
             began = newest["StartTime"].timestamp()
-        return HookWait(began, began + longest)
+        return HookWaitPeriod(began, began + longest)
 
-    def activity(self) -> str:
+    def get_launch_failure_reason(self) -> str:
         """Return why Auto Scaling cannot launch an instance, or "".
 
         The newest launch decides: if that launch succeeded, the result is "".
@@ -195,7 +195,7 @@ class AutoScaling:
             call(
                 AutoScalingGroupName=self._group_of(instance_id),
                 LifecycleHookName=hook,
-                InstanceId=instance_id or self._metadata.me().instance_id,
+                InstanceId=instance_id or self._metadata.get_instance_identity().instance_id,
                 **more,
             )
         except ClientError as error:
@@ -210,7 +210,7 @@ class AutoScaling:
 
     @property
     def _name(self) -> str:
-        return self._metadata.me().scope.group
+        return self._metadata.get_instance_identity().scope.group
 
     @property
     def _own(self) -> str:
@@ -218,7 +218,7 @@ class AutoScaling:
 
     def _group_of(self, instance_id: str) -> str:
         """Return the name of the group whose hooks apply to `instance_id`. An empty id means this instance."""
-        is_observer = (instance_id or self._metadata.me().instance_id) in self._observers
+        is_observer = (instance_id or self._metadata.get_instance_identity().instance_id) in self._observers
         return self._name + OBSERVERS if is_observer else self._name
 
 

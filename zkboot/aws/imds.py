@@ -55,7 +55,7 @@ class Imds:
         self._token = ""
         self._me: LocalNode | None = None
 
-    def me(self) -> LocalNode:
+    def get_instance_identity(self) -> LocalNode:
         """Return this node's instance id, address, zone and scope. They never change, so the service is asked only once."""
         if self._me is None:
             document = self._document()
@@ -71,7 +71,7 @@ class Imds:
             self._me = LocalNode(instance_id, document["privateIp"], document["availabilityZone"], scope)
         return self._me
 
-    def terminating(self) -> bool:
+    def is_terminating(self) -> bool:
         """Whether Auto Scaling is terminating this instance, or moving it into the warm pool.
 
         The result is False for an instance that is in no group.

@@ -11,8 +11,8 @@ from contextlib import contextmanager
 
 from botocore import exceptions as boto
 
-from zkboot.errors import USAGE, UnknownFact
-from zkboot.text import readable
+from zkboot.errors import EXIT_USAGE, UnknownFact
+from zkboot.text import escape_unprintable
 
 SIGNED_OUT = (boto.SSOError, boto.LoginError, boto.TokenRetrievalError)
 AGAIN = "try again"
@@ -49,7 +49,7 @@ def lasting(error: UnknownFact) -> UnknownFact:
 
     A retry does not help with such an error. So a script must be able to tell it from an unhealthy ensemble (exit code 3).
     """
-    error.exit_code = USAGE
+    error.exit_code = EXIT_USAGE
     return error
 
 
@@ -58,7 +58,7 @@ def of_profile(cause: Exception) -> UnknownFact:
     name = os.environ.get("AWS_PROFILE") or os.environ.get("AWS_DEFAULT_PROFILE")
     whose = f"the AWS profile {name}" if name else "this machine's AWS configuration"
     problem, cure = _mistake(cause)
-    return lasting(UnknownFact(readable(f"{whose} cannot be used: {problem.strip().rstrip('.')}"), cure))
+    return lasting(UnknownFact(escape_unprintable(f"{whose} cannot be used: {problem.strip().rstrip('.')}"), cure))
 
 
 def _mistake(cause: Exception) -> tuple[str, str]:

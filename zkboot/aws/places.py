@@ -14,10 +14,10 @@ from zkboot.aws.session import asking, code_of, date_of
 from zkboot.backup.backup_location import BackupLocation
 from zkboot.backup.repository import BackupRepository
 from zkboot.backup.store import ObjectListing, ReadOnlyStore
-from zkboot.errors import Damaged, UnknownFact, UsageError
+from zkboot.errors import DamagedData, UnknownFact, UsageError
 from zkboot.settings.keys import Settings
 from zkboot.stream.buckets import BackupBuckets
-from zkboot.text import instant
+from zkboot.text import format_time
 
 
 class Version(NamedTuple):
@@ -69,7 +69,7 @@ class BucketAsOf(Versions):
         for versions, date in self.pages(prefix, after):
             if self._as_of > date:
                 raise UsageError(
-                    f"--as-of {instant(self._as_of)} is in the future: it is {instant(date)} now",
+                    f"--as-of {format_time(self._as_of)} is in the future: it is {format_time(date)} now",
                     "a time without a zone is UTC; add your zone, as in 2026-11-22T10:47+05:30",
                 )
             for key, version in versions:
@@ -87,7 +87,7 @@ class BucketAsOf(Versions):
         with asking("s3:GetObjectVersion", self._name(key)):
             answer = self._answer(key)
             if answer is None:
-                raise Damaged(f"{self._name(key)} did not exist at {instant(self._as_of)}, or that version has expired")
+                raise DamagedData(f"{self._name(key)} did not exist at {format_time(self._as_of)}, or that version has expired")
             yield from answer["Body"].iter_chunks(MIB)
 
     def _answer(self, key: str) -> Any:

@@ -10,20 +10,20 @@ from zkboot.errors import UnknownFact
 from zkboot.policy import dns_names
 from zkboot.policy.dns_names import RecordSet
 from zkboot.settings.keys import Settings
-from zkboot.world import Names
+from zkboot.world import DnsRecords
 
 TTL = 30  # how long a client may cache an address
 TYPES = ("A", "AAAA")
 
 
-class Route53(Names):
+class Route53(DnsRecords):
     """The members' DNS records in the hosted zone that the settings name."""
 
     def __init__(self, settings: Settings) -> None:
         self._dns = settings.dns
         self._clients = clients(settings.aws)
 
-    def keep(self, serving: dict[int, str], members: frozenset[int]) -> str:
+    def update_records(self, serving_addresses: dict[int, str], member_ids: frozenset[int]) -> str:
         """Change the records that differ from the wanted records.
 
         The records are listed on each call, because another leader may have changed them in the meantime.
@@ -31,7 +31,7 @@ class Route53(Names):
         zone = self._dns.zone_id
         name = self._dns.name
         present = self._present()
-        edit = dns_names.plan_dns_changes(name, serving, members, present.keys())
+        edit = dns_names.plan_dns_changes(name, serving_addresses, member_ids, present.keys())
         if not (edit.write or edit.delete):
             return ""
         changes = [{"Action": "DELETE", "ResourceRecordSet": present[one]} for one in edit.delete]
@@ -43,9 +43,9 @@ class Route53(Names):
                 if code_of(error) != "PriorRequestNotComplete":
                     raise
                 raise UnknownFact("Route 53 still works on an earlier change; the next turn writes the names") from error
-        return f"; {name} now leads to {', '.join(sorted(serving.values()))}"
+        return f"; {name} now leads to {', '.join(sorted(serving_addresses.values()))}"
 
-    def lead_to(self, address: str) -> bool:
+    def resolves_to(self, address: str) -> bool:
         return any(address in one.addresses for one in self._present())
 
     def _present(self) -> dict[RecordSet, Any]:

@@ -25,7 +25,7 @@ from zkboot import __version__
 from zkboot.aws import credentials, own_machine, proxy
 from zkboot.aws.imds import Imds
 from zkboot.aws.own_machine import SIGNED_OUT
-from zkboot.errors import Denied, UnknownFact
+from zkboot.errors import AccessDenied, UnknownFact
 from zkboot.settings.keys import Aws
 
 CONNECT_TIMEOUT = 2.0
@@ -175,7 +175,7 @@ def _unknown(problem: str, error: Exception, action: str) -> UnknownFact:
             return UnknownFact(problem, "check this machine's clock; if a proxy decrypts TLS, name its CA in AWS_CA_BUNDLE")
         return UnknownFact(problem, own_machine.NETWORK if isinstance(error, NO_CONNECTION) else own_machine.AGAIN)
     code = code_of(error)
-    kind = Denied if code in DENIED else UnknownFact
+    kind = AccessDenied if code in DENIED else UnknownFact
     if not own_machine.is_here():
         return kind(problem, _after_refusal(error, action, "zkboot asks again"))
     if code in own_machine.REFUSALS:

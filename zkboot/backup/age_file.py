@@ -55,9 +55,9 @@ def write_newest_backup(state_dir: str, newest: NewestBackup) -> None:
     if newest.name is None and previous is not None and previous.name is None:
         newest = newest._replace(as_of=previous.as_of)
     files.make_folder(state_dir)
-    files.write(age_file_path(state_dir), json.dumps({"schema": SCHEMA, **newest._asdict()}) + "\n")
+    files.write_atomically(age_file_path(state_dir), json.dumps({"schema": SCHEMA, **newest._asdict()}) + "\n")
 
 
 def delete_age_file(state_dir: str) -> None:
     """Delete the age file, because backups are switched off and their age must not be reported. Raises OSError."""
-    files.remove(age_file_path(state_dir))
+    files.remove_if_exists(age_file_path(state_dir))

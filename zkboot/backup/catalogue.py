@@ -15,7 +15,7 @@ from zkboot.backup.manifest import (
     Manifest,
 )
 from zkboot.backup.store import ObjectListing, ObjectStore
-from zkboot.errors import Damaged, UsageError
+from zkboot.errors import DamagedData, UsageError
 
 
 class BackupEntry(NamedTuple):
@@ -132,5 +132,5 @@ def load_manifest(store: ObjectStore, prefix: str, name: str) -> Manifest:
     key = f"{prefix}{name}{MANIFEST_SUFFIX}"
     body = store.get(key)
     if body is None:
-        raise Damaged(f"{key} was listed but no longer exists")
+        raise DamagedData(f"{key} was listed but no longer exists")
     return manifests.parse_manifest(body, key)

@@ -15,7 +15,7 @@ from typing import BinaryIO, NamedTuple, cast
 from zkboot import files
 from zkboot.backup.manifest import is_data_file_path
 from zkboot.backup.sequence_verifier import SequenceVerifier, TransactionGap
-from zkboot.errors import Damaged, UnknownFact
+from zkboot.errors import DamagedData, UnknownFact
 from zkboot.zookeeper.data import acl_repair, suspect_snapshots
 from zkboot.zookeeper.data.snapshot_verifier import SnapshotVerifier
 from zkboot.zookeeper.file_formats import data_files
@@ -25,7 +25,9 @@ LOG_END_READ_ATTEMPTS = 40  # a server may be writing the end of the log
 RETRY_DELAY_SECONDS = 0.05
 LOG_CATCH_UP_TIMEOUT_SECONDS = 30.0  # how long a server may take to write all acknowledged transactions into its log
 
-DamagedSnapshotCache = dict[tuple[str, int, int], Damaged]  # by path, size and mtime, so that no damaged snapshot is read twice
+DamagedSnapshotCache = dict[
+    tuple[str, int, int], DamagedData
+]  # by path, size and mtime, so that no damaged snapshot is read twice
 
 
 class DataFolders(NamedTuple):
@@ -67,7 +69,7 @@ def open_consistent_files(folders: DataFolders, min_zxid: int, skip_suspect_snap
     suspect. That needs logs that reach as far from the older snapshot. Otherwise the newest snapshot is used, because any backup
     is better than none.
     """
-    with ExitStack() as open_files, files.unknown_on_error():
+    with ExitStack() as open_files, files.os_errors_as_unknown_fact():
         yield _prefer_sound_snapshot(
             folders, _select_files_with_retries(folders, min_zxid, open_files), skip_suspect_snapshots, open_files
         )
@@ -77,13 +79,13 @@ def _prefer_sound_snapshot(
     folders: DataFolders, chosen: BackupFileSet, skip_suspect_snapshots: bool, open_files: ExitStack
 ) -> BackupFileSet:
     """Return the best set that reaches as far as `chosen`, which begins with the newest snapshot."""
-    skipped: dict[int, Damaged] = {}
+    skipped: dict[int, DamagedData] = {}
 
-    def try_without_snapshots(unwanted: Mapping[int, Damaged]) -> None:
+    def try_without_snapshots(unwanted: Mapping[int, DamagedData]) -> None:
         nonlocal chosen
         if chosen.verifier.snapshot_zxid not in unwanted:
             return
-        with ExitStack() as attempt_files, suppress(Damaged, FileNotFoundError):
+        with ExitStack() as attempt_files, suppress(DamagedData, FileNotFoundError):
             older = _select_files_once(folders, chosen.last_zxid, {**skipped, **unwanted}, {}, attempt_files)
             if older.last_zxid >= chosen.last_zxid:
                 open_files.push(attempt_files.pop_all())
@@ -126,10 +128,10 @@ def _select_files_with_retries(folders: DataFolders, min_zxid: int, open_files: 
                         f" 0x{min_zxid:x}: this server is behind",
                         "try again later, or on another member",
                     )
-            except (Damaged, FileNotFoundError) as error:
+            except (DamagedData, FileNotFoundError) as error:
                 attempt += 1
                 if attempt == SELECTION_ATTEMPTS:
-                    if isinstance(error, Damaged):
+                    if isinstance(error, DamagedData):
                         raise
                     raise UnknownFact(
                         f"{error.filename}: removed while it was read, {SELECTION_ATTEMPTS} times", "try again"
@@ -138,7 +140,11 @@ def _select_files_with_retries(folders: DataFolders, min_zxid: int, open_files: 
 
 
 def _select_files_once(
-    folders: DataFolders, min_zxid: int, skipped: Mapping[int, Damaged], damage_cache: DamagedSnapshotCache, open_files: ExitStack
+    folders: DataFolders,
+    min_zxid: int,
+    skipped: Mapping[int, DamagedData],
+    damage_cache: DamagedSnapshotCache,
+    open_files: ExitStack,
 ) -> BackupFileSet:
     """Try once to find a consistent set of files.
 
@@ -159,7 +165,7 @@ def _select_files_once(
 def _open_newest_valid_snapshot(
     folders: DataFolders,
     verifier: SequenceVerifier,
-    skipped: Mapping[int, Damaged],
+    skipped: Mapping[int, DamagedData],
     damage_cache: DamagedSnapshotCache,
     open_files: ExitStack,
 ) -> SelectedFile:
@@ -177,7 +183,7 @@ def _open_newest_valid_snapshot(
                 raise known_damage
             with _open_reader_at(descriptor, 0) as file:
                 snapshot = data_files.verify_snapshot_stream(file, path, size, folders.max_record_bytes)
-        except Damaged as error:  # an older snapshot with more logs is as good
+        except DamagedData as error:  # an older snapshot with more logs is as good
             first_damage = first_damage or error
             damage_cache[cache_key] = error
             if data_files.is_snapshot_finished(
@@ -218,7 +224,7 @@ def _open_and_verify_log(
             break
         except TransactionGap:  # no later write fills a gap, so a retry is useless
             raise
-        except Damaged:
+        except DamagedData:
             # The newest log grows while it is read: an entry that was incomplete a moment ago may be complete now.
             if not is_newest:
                 raise

@@ -8,7 +8,7 @@ from typing import Any, Protocol
 from isal import isal_zlib
 
 from zkboot.backup.manifest import PIECE_BYTES, Manifest
-from zkboot.errors import Damaged
+from zkboot.errors import DamagedData
 
 FAST_ZLIB = isal_zlib
 GZIP_ERRORS: tuple[Any, ...] = (zlib.error, isal_zlib.error)
@@ -66,11 +66,11 @@ class GzipReader:
             if not self._unconsumed_input:
                 self._unconsumed_input = next(self._compressed, b"")
                 if not self._unconsumed_input:
-                    raise Damaged(f"{self._name}: ends before its gzip data do")
+                    raise DamagedData(f"{self._name}: ends before its gzip data do")
             try:
                 plain: bytes = self._decompressor.decompress(self._unconsumed_input, size)
             except GZIP_ERRORS as error:
-                raise Damaged(f"{self._name}: not gzip data: {error}") from error
+                raise DamagedData(f"{self._name}: not gzip data: {error}") from error
             self._unconsumed_input = self._decompressor.unconsumed_tail
             if plain:
                 return plain
@@ -81,13 +81,13 @@ class GzipReader:
         while len(data) < size:
             piece = self.read(size - len(data))
             if not piece:
-                raise Damaged(f"{self._name}: ends before its last file does")
+                raise DamagedData(f"{self._name}: ends before its last file does")
             data += piece
         return data
 
     def require_end_of_stream(self) -> None:
         if not self._decompressor.eof or self._decompressor.unused_data or next(self._compressed, b""):
-            raise Damaged(f"{self._name}: more bytes after the end of its gzip data")
+            raise DamagedData(f"{self._name}: more bytes after the end of its gzip data")
 
 
 def iter_verified_pieces(manifest: Manifest, tarball_name: str, chunks: Iterable[bytes]) -> Iterator[bytes]:
@@ -99,20 +99,20 @@ def iter_verified_pieces(manifest: Manifest, tarball_name: str, chunks: Iterable
         expected_size = min(PIECE_BYTES, manifest.size - offset)
         if len(piece) != expected_size:
             mismatch_offset = offset + min(len(piece), max(expected_size, 0))
-            raise Damaged(
+            raise DamagedData(
                 f"{tarball_name}, offset {mismatch_offset}: the archive is shorter or longer than the {manifest.size} bytes in its manifest"
             )
         if hashlib.sha256(piece).hexdigest() != manifest.pieces[piece_index]:
-            raise Damaged(f"{tarball_name}, offset {offset}: the {expected_size} bytes from here fail their SHA-256")
+            raise DamagedData(f"{tarball_name}, offset {offset}: the {expected_size} bytes from here fail their SHA-256")
         stream_hash.update(piece)
         offset += len(piece)
         yield piece
     if offset != manifest.size:
-        raise Damaged(
+        raise DamagedData(
             f"{tarball_name}, offset {offset}: the archive ends here, but its manifest says that it has {manifest.size} bytes"
         )
     if stream_hash.hexdigest() != manifest.sha256:
-        raise Damaged(f"{tarball_name}: its SHA-256 is {stream_hash.hexdigest()}, in the manifest {manifest.sha256}")
+        raise DamagedData(f"{tarball_name}: its SHA-256 is {stream_hash.hexdigest()}, in the manifest {manifest.sha256}")
 
 
 def _split_into_pieces(chunks: Iterable[bytes]) -> Iterator[bytes]:

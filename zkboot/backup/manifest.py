@@ -22,8 +22,8 @@ import time
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
-from zkboot.errors import Damaged, NewerSchema
-from zkboot.record.fields import Field, Wrong
+from zkboot.errors import DamagedData, NewerSchema
+from zkboot.record.json_fields import InvalidField, JsonField
 from zkboot.zookeeper.file_formats import data_files
 
 SCHEMA = 1
@@ -127,49 +127,49 @@ def parse_manifest(body: bytes, key: str) -> Manifest:
     try:
         fields = json.loads(body)
     except (ValueError, RecursionError) as error:
-        raise Damaged(f"{key}: not JSON: {error}") from error
+        raise DamagedData(f"{key}: not JSON: {error}") from error
     schema = fields.get("schema") if isinstance(fields, dict) else None
     if isinstance(schema, int) and schema > SCHEMA:
         raise NewerSchema(f"{key} has schema {schema}, newer than this zkboot:", "upgrade it")
     try:
-        manifest = _parse_manifest_fields(Field("", fields))
-    except Wrong as error:
-        raise Damaged(f"{key}: not a manifest of schema {SCHEMA}: {error}") from error
+        manifest = _parse_manifest_fields(JsonField("", fields))
+    except InvalidField as error:
+        raise DamagedData(f"{key}: not a manifest of schema {SCHEMA}: {error}") from error
     if not key.endswith(f"{manifest.name}{MANIFEST_SUFFIX}"):
-        raise Damaged(f"{key}: the manifest of another backup, {manifest.name}")
+        raise DamagedData(f"{key}: the manifest of another backup, {manifest.name}")
     return manifest
 
 
-def _parse_manifest_fields(document: Field) -> Manifest:
+def _parse_manifest_fields(document: JsonField) -> Manifest:
     """Build a manifest from its JSON document. Unknown fields are ignored, because a later version may have written them."""
-    optional = {name: Field("", default) for name, default in Manifest._field_defaults.items()}
-    fields = optional | document.fields(*(name for name in Manifest._fields if name not in optional))
-    readers: dict[tuple[str, ...], Callable[[Field], Any]] = {
-        ("cluster", "cluster_id", "instance_id", "mode", "zkboot", "zookeeper", "region"): Field.text_or_empty,
-        ("generation", "server_id", "epoch", "largest", "size"): Field.whole,
-        ("had_quorum", "extended_types", "by_volume"): Field.truth,
-        ("first", "last"): Field.zxid,
+    optional = {name: JsonField("", default) for name, default in Manifest._field_defaults.items()}
+    fields = optional | document.require_fields(*(name for name in Manifest._fields if name not in optional))
+    readers: dict[tuple[str, ...], Callable[[JsonField], Any]] = {
+        ("cluster", "cluster_id", "instance_id", "mode", "zkboot", "zookeeper", "region"): JsonField.as_text_or_empty,
+        ("generation", "server_id", "epoch", "largest", "size"): JsonField.as_non_negative_int,
+        ("had_quorum", "extended_types", "by_volume"): JsonField.as_bool,
+        ("first", "last"): JsonField.as_zxid,
     }
     manifest = Manifest(
         name=_parse_valid_text(fields["name"], is_backup_name, "a time such as 20261124T031502Z"),
-        seconds=fields["seconds"].instant(),
+        seconds=fields["seconds"].as_timestamp(),
         sha256=_parse_sha256(fields["sha256"]),
-        pieces=tuple(map(_parse_sha256, fields["pieces"].items())),
-        files=tuple(map(_parse_file_entry, fields["files"].items())),
+        pieces=tuple(map(_parse_sha256, fields["pieces"].as_list())),
+        files=tuple(map(_parse_file_entry, fields["files"].as_list())),
         **{name: read(fields[name]) for names, read in readers.items() for name in names},
     )
     if len(manifest.pieces) != -(-manifest.size // PIECE_BYTES):
-        raise fields["pieces"].wrong("must have one checksum for each MiB of the archive")
+        raise fields["pieces"].make_error("must have one checksum for each MiB of the archive")
     if not manifest.files or not _is_in_replay_order([file.path for file in manifest.files]):
-        raise fields["files"].wrong("must be a snapshot and then the logs, oldest first")
+        raise fields["files"].make_error("must be a snapshot and then the logs, oldest first")
     return manifest
 
 
-def _parse_file_entry(field: Field) -> TarballFile:
-    fields = field.fields(*TarballFile._fields)
+def _parse_file_entry(field: JsonField) -> TarballFile:
+    fields = field.require_fields(*TarballFile._fields)
     return TarballFile(
         _parse_valid_text(fields["path"], is_data_file_path, "a snapshot or log in version-2"),
-        fields["size"].whole(),
+        fields["size"].as_non_negative_int(),
         _parse_sha256(fields["sha256"]),
     )
 
@@ -180,11 +180,11 @@ def _is_in_replay_order(paths: list[str]) -> bool:
     return zxids[0] < 0 and all(earlier < later for earlier, later in itertools.pairwise(zxids))
 
 
-def _parse_sha256(field: Field) -> str:
+def _parse_sha256(field: JsonField) -> str:
     return _parse_valid_text(field, SHA256_PATTERN.fullmatch, "a SHA-256")
 
 
-def _parse_valid_text(field: Field, is_valid: Callable[[str], object], expectation: str) -> str:
-    if not is_valid(field.text()):
-        raise field.wrong(f"must be {expectation}")
-    return field.text()
+def _parse_valid_text(field: JsonField, is_valid: Callable[[str], object], expectation: str) -> str:
+    if not is_valid(field.as_text()):
+        raise field.make_error(f"must be {expectation}")
+    return field.as_text()

@@ -9,8 +9,8 @@ from enum import StrEnum
 from typing import TYPE_CHECKING, NamedTuple
 
 from zkboot import files
-from zkboot.errors import Damaged
-from zkboot.text import readable
+from zkboot.errors import DamagedData
+from zkboot.text import escape_unprintable
 
 if TYPE_CHECKING:
     from zkboot.backup.repository import BackupRepository
@@ -52,8 +52,10 @@ def read_marker(repository: "BackupRepository", cluster_id: str) -> MovedMarker 
         if body is None:
             return None
         fields = json.loads(body)
-        return MovedMarker(readable(fields["to"])[:40], int(fields["zxid"], 16), MoveReason(fields.get("why", MoveReason.MOVE)))
-    except (Damaged, ValueError, LookupError, TypeError, RecursionError):
+        return MovedMarker(
+            escape_unprintable(fields["to"])[:40], int(fields["zxid"], 16), MoveReason(fields.get("why", MoveReason.MOVE))
+        )
+    except (DamagedData, ValueError, LookupError, TypeError, RecursionError):
         return MovedMarker("", 0)
 
 
@@ -61,7 +63,7 @@ def cache_warning(state_dir: str, warning: str) -> None:
     """Store the warning about a move on this node. Raises OSError."""
     if warning != read_cached_warning(state_dir):
         files.make_folder(state_dir)
-        files.write(f"{state_dir}/moved", warning)
+        files.write_atomically(f"{state_dir}/moved", warning)
 
 
 def read_cached_warning(state_dir: str) -> str:

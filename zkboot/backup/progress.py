@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import TextIO
 
-from zkboot.text import span
+from zkboot.text import format_duration
 
 MIB = 1 << 20
 REDRAW_INTERVAL_SECONDS = 0.1
@@ -107,7 +107,7 @@ def format_progress_line(label: str, done: int, total: int, seconds: float, colu
     """
     fraction = min(done / total, 1.0)
     rate = done / max(seconds, 0.001)
-    time_left = f", {span((total - done) / rate)} left" if 0 < done < total else ""
+    time_left = f", {format_duration((total - done) / rate)} left" if 0 < done < total else ""
     unit_size, unit_label = _choose_unit(total, unit_name)
     statistics = f"{fraction:4.0%} {done / unit_size:.0f} of {total / unit_size:.0f} {unit_label}, {rate / unit_size:.0f} {unit_label}/s{time_left}"
     bar_width = min(MAX_BAR_CELLS, columns - len(f"{label} [] {statistics}"))

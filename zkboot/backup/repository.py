@@ -23,10 +23,10 @@ from zkboot.backup.manifest import (
     Manifest,
 )
 from zkboot.backup.store import ObjectListing, ObjectStore, ReadOnlyStore, original_write_time
-from zkboot.errors import Damaged, Denied, UnknownFact, ZkbootError
+from zkboot.errors import AccessDenied, DamagedData, UnknownFact, ZkbootError
 from zkboot.settings.keys import Settings
 from zkboot.steps import step
-from zkboot.text import readable
+from zkboot.text import escape_unprintable
 
 IMPORT_MODE = "import"  # the mode of a backup that was made from another ensemble's files
 PARALLEL_READS = 8  # so many small objects are read at the same time
@@ -73,7 +73,7 @@ class BackupRepository:
         """The prefix under which the stream's segments are stored."""
         default_prefix, *other_prefixes = self.stream_prefix_candidates
         for prefix in other_prefixes:
-            with suppress(Denied):
+            with suppress(AccessDenied):
                 if self.store.list(prefix).objects:
                     return prefix
         return default_prefix
@@ -95,7 +95,7 @@ class BackupRepository:
             and key[:suffix_start] + OPPOSITE_MARKER_SUFFIX[key[suffix_start:]] in objects
         }
         marker_keys = [key for key in objects if key[suffix_start:] == CURRENT_SUFFIX or key in contradicted]
-        stated_times = zip(marker_keys, parallel.read(self._read_marker_time, marker_keys, PARALLEL_READS), strict=True)
+        stated_times = zip(marker_keys, parallel.map_in_threads(self._read_marker_time, marker_keys, PARALLEL_READS), strict=True)
         return ObjectListing(
             {**objects, **{key: original_write_time(objects[key], stated_at) for key, stated_at in stated_times}}, listed_at
         )
@@ -103,7 +103,7 @@ class BackupRepository:
     def _read_marker_time(self, key: str) -> float:
         try:
             return float(json.loads(self.store.get(key) or b"")["at"])
-        except (Damaged, ValueError, LookupError, TypeError, RecursionError):
+        except (DamagedData, ValueError, LookupError, TypeError, RecursionError):
             return 0.0
 
     def list_backups(self) -> Catalogue:
@@ -122,7 +122,7 @@ class BackupRepository:
             keys = [
                 key for key in self.store.list(f"{folder}/" if folder else self.prefix).objects if key.endswith(MANIFEST_SUFFIX)
             ]
-            prefixes = {readable(key.removesuffix(MANIFEST_SUFFIX)[:-NAME_LENGTH]) for key in keys}
+            prefixes = {escape_unprintable(key.removesuffix(MANIFEST_SUFFIX)[:-NAME_LENGTH]) for key in keys}
             nearby = sorted(prefixes - {self.prefix})[:5]
             if nearby:
                 return ZkbootError(
@@ -142,7 +142,7 @@ class BackupRepository:
         """Read a backup's manifest. If the manifest is not valid, mark the backup as damaged, and raise Damaged."""
         try:
             return self.read_manifest(name)
-        except Damaged as damage:
+        except DamagedData as damage:
             self.mark_damaged(name, author, damage)
             raise
 
@@ -162,7 +162,7 @@ class BackupRepository:
         cluster_id: str | None = None,
         is_wanted: Callable[[BackupEntry], bool] = lambda entry: True,
         adopted_names: Container[str] = (),
-        on_damage: Callable[[BackupEntry, Damaged], None] = lambda entry, damage: None,
+        on_damage: Callable[[BackupEntry, DamagedData], None] = lambda entry, damage: None,
     ) -> Iterator[BackupWithManifest]:
         """Yield the undamaged backups that `is_wanted` accepts, newest first.
 
@@ -174,7 +174,7 @@ class BackupRepository:
                 continue
             try:
                 manifest = self.read_manifest(entry.name)
-            except Damaged as damage:
+            except DamagedData as damage:
                 on_damage(entry, damage)
                 continue
             if cluster_id in (None, manifest.cluster_id) or entry.name in adopted_names:
@@ -194,6 +194,6 @@ class BackupRepository:
             document = {"schema": SCHEMA, "name": name, "at": int(time.time()), **facts}
             self.store.put(self.object_key(name, suffix), (json.dumps(document, indent=1, sort_keys=True) + "\n").encode())
 
-    def mark_damaged(self, name: str, author: str, damage: Damaged) -> None:
+    def mark_damaged(self, name: str, author: str, damage: DamagedData) -> None:
         with step("mark damaged"):
             self.write_marker(name, DAMAGED_SUFFIX, by=author, damage=str(damage))

@@ -10,14 +10,14 @@ from collections.abc import Callable
 from typing import Any, BinaryIO, cast
 
 from zkboot.backup.manifest import Manifest
-from zkboot.errors import Damaged, Unfit
+from zkboot.errors import DamagedData, IncompatibleSettings
 from zkboot.settings import sizing
 from zkboot.settings.loading import Settings
 from zkboot.zookeeper.data.folder_contents import detect_missing_log_end, is_next_zxid
 from zkboot.zookeeper.file_formats import data_files
 
 
-class TransactionGap(Damaged):
+class TransactionGap(DamagedData):
     """Transactions are missing between two intact log entries, or between a snapshot and the first log entry after it."""
 
 
@@ -48,7 +48,7 @@ class HashingReader(io.RawIOBase):
             return b""
         piece = self._read(read_size)
         if not piece:
-            raise Damaged(f"{self.path}, offset {self._offset}: cut short, {self._remaining_bytes} bytes are missing")
+            raise DamagedData(f"{self.path}, offset {self._offset}: cut short, {self._remaining_bytes} bytes are missing")
         self._remaining_bytes -= len(piece)
         self._offset += len(piece)
         self._hash.update(piece)
@@ -102,13 +102,13 @@ class SequenceVerifier:
 
     def _verify_snapshot(self, file: BinaryIO, path: str, size: int) -> None:
         if self.snapshot_zxid >= 0:
-            raise Damaged(f"{path}: a second snapshot")
+            raise DamagedData(f"{path}: a second snapshot")
         if self.snapshot is None:
             self.start_from_snapshot(data_files.verify_snapshot_stream(file, path, size, self.max_record_bytes), [])
         elif data_files.compute_snapshot_checksum(file, path) == self.snapshot.checksum:
             self.start_from_snapshot(self.snapshot, [])
         else:
-            raise Damaged(f"{path}: changed since it was surveyed")
+            raise DamagedData(f"{path}: changed since it was surveyed")
 
     def start_from_snapshot(self, snapshot: data_files.SnapshotInfo, damaged_snapshot_zxids: list[int]) -> None:
         """Start the sequence with a verified snapshot.
@@ -125,14 +125,14 @@ class SequenceVerifier:
 
     def _verify_log(self, file: BinaryIO, path: str, size: int) -> None:
         if self.snapshot_zxid < 0:
-            raise Damaged(f"{path}: a transaction log before any snapshot")
+            raise DamagedData(f"{path}: a transaction log before any snapshot")
         data_files.read_and_check_log_header(file, path)
         end_offset = data_files.LOG_HEADER_STRUCT.size
         for record in data_files.read_records(file, path, end_offset, self.max_record_bytes):
             self.add_record(record, path)
             end_offset = record.end_offset
         if end_offset != size:
-            raise Damaged(f"{path}, offset {end_offset}: no whole record, and {size - end_offset} more bytes of the file")
+            raise DamagedData(f"{path}, offset {end_offset}: no whole record, and {size - end_offset} more bytes of the file")
 
     def add_record(self, record: data_files.LogEntry, path: str) -> None:
         """Add the next log entry to the sequence. An entry that is already in the snapshot does not change `last_zxid`."""
@@ -166,9 +166,11 @@ class SequenceVerifier:
     def require_complete(self, path: str) -> None:
         """Check the sequence after its last file: the logs must reach the end of the snapshot's fuzzy range."""
         if self.snapshot_zxid < 0:
-            raise Damaged(f"{path}: no snapshot, without which no server starts")
+            raise DamagedData(f"{path}: no snapshot, without which no server starts")
         if self.last_zxid < self.fuzzy_end_zxid:
-            raise Damaged(f"{path}: the snapshot reaches into 0x{self.fuzzy_end_zxid:x}, the logs end with 0x{self.last_zxid:x}")
+            raise DamagedData(
+                f"{path}: the snapshot reaches into 0x{self.fuzzy_end_zxid:x}, the logs end with 0x{self.last_zxid:x}"
+            )
         if damage := detect_missing_log_end(self._damaged_snapshot_zxids, self.last_zxid, path):
             raise damage
 
@@ -188,13 +190,13 @@ def has_extended_types(settings: Settings) -> bool:
 def require_compatible_settings(manifest: Manifest, settings: Settings) -> None:
     """Raise Unfit if this node's server might refuse or delete data that the backup's own servers accepted."""
     if manifest.largest > max_loadable_record_bytes(settings):
-        raise Unfit(
+        raise IncompatibleSettings(
             f"the backup {manifest.name} may hold records of {manifest.largest} bytes, and this node's server loads no more than"
             f" {max_loadable_record_bytes(settings)}. Set zookeeper.jute_maxbuffer = {sizing.least_limit(manifest.largest)} or more, then run this"
             " again"
         )
     if manifest.extended_types and not has_extended_types(settings):
-        raise Unfit(
+        raise IncompatibleSettings(
             f"the backup {manifest.name} is of servers with extendedTypesEnabled, but this node's server runs without it and"
             " would delete all znodes with a time to live. Set zookeeper.extra.extendedTypesEnabled = true on every node, then"
             " run this again"

@@ -19,7 +19,7 @@ from zkboot.backup.file_selection import BackupFileSet
 from zkboot.backup.gzip_stream import FAST_ZLIB, GZIP_WINDOW_BITS, GzipLibrary, GzipReader, StreamHasher, iter_verified_pieces
 from zkboot.backup.manifest import PIECE_BYTES, TARBALL_SUFFIX, Manifest, TarballFile
 from zkboot.backup.sequence_verifier import HashingReader, SequenceVerifier
-from zkboot.errors import Damaged
+from zkboot.errors import DamagedData
 from zkboot.zookeeper.file_formats.data_files import SnapshotInfo
 
 # This is a level of ISA-L. For ZooKeeper's files, it is 3 times as fast as zlib's level 1, and its result is a tenth smaller.
@@ -90,7 +90,7 @@ def write_tarball(
         files.append(TarballFile(source_file.path, source_file.size, stream.sha256))
     verifier.require_complete(file_set.files[0].path)
     if verifier.last_zxid != file_set.last_zxid:
-        raise Damaged(
+        raise DamagedData(
             f"{file_set.files[-1].path} ends with transaction 0x{verifier.last_zxid:x}, and ended with 0x{file_set.last_zxid:x}"
         )
     compress(END_OF_TAR)
@@ -144,11 +144,11 @@ def iter_files(
         )  # type: ignore[misc]
         yield file, stream
         if stream.sha256 != file.sha256:
-            raise Damaged(f"{tarball_name}: {file.path}: its SHA-256 is {stream.sha256}, in the manifest {file.sha256}")
+            raise DamagedData(f"{tarball_name}: {file.path}: its SHA-256 is {stream.sha256}, in the manifest {file.sha256}")
         if any(reader.read_exactly(-file.size % TAR_BLOCK_BYTES)):
-            raise Damaged(f"{tarball_name}: {file.path}: bytes after its end")
+            raise DamagedData(f"{tarball_name}: {file.path}: bytes after its end")
     if any(reader.read_exactly(len(END_OF_TAR))) or reader.read(1):
-        raise Damaged(f"{tarball_name}: the archive has more than the {len(manifest.files)} files of its manifest")
+        raise DamagedData(f"{tarball_name}: the archive has more than the {len(manifest.files)} files of its manifest")
     reader.require_end_of_stream()
 
 
@@ -160,7 +160,7 @@ def _require_manifest_zxid_range(verifier: SequenceVerifier, manifest: Manifest,
     verifier.require_complete(tarball_name)
     if (verifier.snapshot_zxid, verifier.last_zxid) != (manifest.first, manifest.last):
         manifest_range = f"0x{manifest.first:x} to 0x{manifest.last:x}"
-        raise Damaged(
+        raise DamagedData(
             f"{tarball_name} holds transactions 0x{verifier.snapshot_zxid:x} to 0x{verifier.last_zxid:x}, by its manifest {manifest_range}"
         )
 
@@ -177,7 +177,9 @@ def _require_matching_header(block: bytes, file: TarballFile, tarball_name: str)
     try:
         header = tarfile.TarInfo.frombuf(block, "utf-8", "surrogateescape")
     except tarfile.HeaderError as error:
-        raise Damaged(f"{tarball_name}: where {file.path} should begin: {error}") from error
+        raise DamagedData(f"{tarball_name}: where {file.path} should begin: {error}") from error
     if header.type != tarfile.REGTYPE or header.linkname or (header.name, header.size) != (file.path, file.size):
         kind = "a link or a device" if header.type != tarfile.REGTYPE else f"{header.size} bytes"
-        raise Damaged(f"{tarball_name}: holds {header.name!r} ({kind}) where its manifest has {file.path} of {file.size} bytes")
+        raise DamagedData(
+            f"{tarball_name}: holds {header.name!r} ({kind}) where its manifest has {file.path} of {file.size} bytes"
+        )

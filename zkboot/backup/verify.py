@@ -8,9 +8,9 @@ from zkboot.backup import progress, tarball
 from zkboot.backup.gzip_stream import FAST_ZLIB
 from zkboot.backup.manifest import VERIFIED_SUFFIX, Manifest
 from zkboot.backup.repository import BackupRepository
-from zkboot.errors import Damaged
+from zkboot.errors import DamagedData
 from zkboot.steps import step
-from zkboot.text import mib, span
+from zkboot.text import format_duration, format_size
 
 LogCallback = Callable[[str], None]
 
@@ -33,7 +33,7 @@ def verify_and_mark_backup(
             tarball.verify_tarball(
                 manifest, repository.read_tarball(name), lambda path, data: advance(len(data)), checksums_only, gzip_library
             )
-    except Damaged as damage:
+    except DamagedData as damage:
         repository.mark_damaged(name, author, damage)
         raise
     seconds = time.monotonic() - started
@@ -43,5 +43,5 @@ def verify_and_mark_backup(
 
 
 def format_size_and_rate(manifest: Manifest, seconds: float) -> str:
-    rate = mib(manifest.uncompressed_bytes / max(seconds, 0.001))
-    return f"{mib(manifest.uncompressed_bytes)}, an archive of {mib(manifest.size)}, in {span(seconds)} ({rate}/s)"
+    rate = format_size(manifest.uncompressed_bytes / max(seconds, 0.001))
+    return f"{format_size(manifest.uncompressed_bytes)}, an archive of {format_size(manifest.size)}, in {format_duration(seconds)} ({rate}/s)"

@@ -17,14 +17,14 @@ from functools import partial
 from zkboot.aws.s3 import S3Store
 from zkboot.cli.command import Command, Document
 from zkboot.cli.shared import error_line, settings_of
-from zkboot.errors import DONE, UsageError, ZkbootError
-from zkboot.loop import say
+from zkboot.errors import EXIT_DONE, UsageError, ZkbootError
+from zkboot.loop import cycle_log
 from zkboot.monitoring import figures
 from zkboot.monitoring.logs.journal import INFO
 from zkboot.record import store as records
 from zkboot.remote.request import AGAIN, QUESTION, Answer, Question, Request, decoded, once
 from zkboot.settings.keys import Settings
-from zkboot.text import readable
+from zkboot.text import escape_unprintable
 
 LONGEST = 23_000  # bytes of output; Run Command drops what follows the first 24,000
 
@@ -65,12 +65,12 @@ class Operator(io.StringIO):
         """
         command = f"SSM command {os.environ.get('SSM_COMMAND_ID') or 'unknown'}"
         caller = f"the sender says it is {self._request.caller}" if self._request.caller else "the sender gives no name"
-        self._to_log_group(f"{self._request.heading} ({readable(f'{caller}; {command}')})")
+        self._to_log_group(f"{self._request.heading} ({escape_unprintable(f'{caller}; {command}')})")
 
     def _to_log_group(self, text: str) -> None:
         if self._settings.aws.log_group:
             for line in filter(None, text.splitlines()):
-                figures.to_journal(readable(line), "zkboot", INFO)
+                figures.to_journal(escape_unprintable(line), "zkboot", INFO)
 
     def confirm(self, effect: str, plan: str, last: int | None) -> None:
         """Raise `ConfirmationNeeded` in the first run. In the second run, require the plan that the operator has confirmed."""
@@ -83,7 +83,7 @@ class Operator(io.StringIO):
         self.truncate(self.seek(0))  # the operator has read all this before the question
 
     def expect_same_generation(self) -> None:
-        stored = records.read(S3Store(self._settings), self._settings.cluster)
+        stored = records.read_record(S3Store(self._settings), self._settings.cluster)
         generation = stored[0].generation if stored else 0
         if generation != self._request.generation:
             raise ZkbootError(
@@ -125,7 +125,7 @@ def _carry_out(options: Namespace) -> Answer:
         with redirect_stdout(operator):
             code = int(options.definition(options))
     except Asks as asks:
-        return Answer(DONE, _output(options), f"{QUESTION}{json.dumps(asks.args[0]._asdict())}\n")
+        return Answer(EXIT_DONE, _output(options), f"{QUESTION}{json.dumps(asks.args[0]._asdict())}\n")
     except ZkbootError as error:
         return _failed(options, error)
     except BaseException:  # a signal or a bug: the operator still needs what was done until then
@@ -151,4 +151,4 @@ def shortened(output: str, as_json: bool) -> str:
     first = whole[: whole.rfind(b"\n", 0, LONGEST // 2) + 1]
     last = whole[-LONGEST // 2 :].partition(b"\n")[2]
     note = "lines are left out here, because Run Command carries only 24,000 characters"
-    return f"{first.decode()}{(say.as_json if as_json else say.as_text)(time.time(), note, {})}\n{last.decode()}"
+    return f"{first.decode()}{(cycle_log.format_json_line if as_json else cycle_log.format_text_line)(time.time(), note, {})}\n{last.decode()}"

@@ -26,7 +26,7 @@ from zkboot.cli.shared import (
     speaker,
     world,
 )
-from zkboot.errors import DONE, FAILED, UsageError
+from zkboot.errors import EXIT_DONE, EXIT_FAILED, UsageError
 from zkboot.settings.keys import Settings
 
 if TYPE_CHECKING:
@@ -58,7 +58,7 @@ def backup(options: Namespace) -> int:
         else:
             with backup_lock(options, settings):
                 tasks.run_manual_backup(*given)
-    return DONE
+    return EXIT_DONE
 
 
 @command(Group.BACKUPS, "zkboot backups --json", *PLACE, OF, *FROM_ANYWHERE)
@@ -68,7 +68,7 @@ def backups(options: Namespace) -> int:
     For each backup it shows the age, the last transaction, the size, and when it was verified. The exit code is 1 if a manifest
     cannot be read.
     """
-    from zkboot.loop.unknown_facts import learn
+    from zkboot.loop.unknown_facts import read_or_unknown
     from zkboot.restore import stream_continuity
     from zkboot.upkeep import backup_listing
 
@@ -78,7 +78,7 @@ def backups(options: Namespace) -> int:
     listed = listed.filter_by_cluster(options.of) if options.of else listed._replace(selected_cluster_id=cluster_id)
     if listed.selected_cluster_id or len(listed.writer_cluster_ids) < 2:
         listed = listed._replace(
-            stream_coverage=learn(
+            stream_coverage=read_or_unknown(
                 lambda: stream_continuity.find_extent_after_newest_backup(repository, listed.backups_with_all_writes)
             )
         )
@@ -91,7 +91,7 @@ def backups(options: Namespace) -> int:
             lambda told: place_of(options).text(backup_listing.format_listing_as_text(told)),
             backup_listing.format_listing_as_json,
         )
-    return FAILED if listed.has_unreadable_manifest else DONE
+    return EXIT_FAILED if listed.has_unreadable_manifest else EXIT_DONE
 
 
 @command(
@@ -131,7 +131,7 @@ def verify(options: Namespace) -> int:
             drill.run_drill(repository, settings, _to_verify(options, settings, repository), by, speaker(options))
         else:
             verify.verify_and_mark_backup(repository, _to_verify(options, settings, repository), by, speaker(options))
-    return DONE
+    return EXIT_DONE
 
 
 def _to_verify(options: Namespace, settings: Settings, repository: "BackupRepository") -> "Manifest":
@@ -173,7 +173,7 @@ def prune(options: Namespace) -> int:
             backup_listing.format_prune_plan_as_text,
             backup_listing.format_prune_plan_as_json,
         )
-        return DONE
+        return EXIT_DONE
     with backup_lock(options, settings):
         tasks.run_manual_prune(world(settings), repository, settings, speaker(options))
-    return DONE
+    return EXIT_DONE

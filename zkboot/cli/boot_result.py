@@ -41,8 +41,8 @@ def ending(settings: Settings, *, backups: bool) -> str:
 
 def serving(settings: Settings) -> str:
     """Return the role in which this node serves as a member, or "" if it does not serve. Raises UnknownFact, SettingsError."""
-    mode = NodeServer(settings).process().mode
-    with files.unknown_on_error():
+    mode = NodeServer(settings).inspect_process().mode
+    with files.os_errors_as_unknown_fact():
         server_id = dynamic_config.read_myid(settings.node.data_dir)
         members = dynamic_config.read_committed(settings.node.conf_dir)
     own = members.find_server(server_id) if members and server_id is not None else None

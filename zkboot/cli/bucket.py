@@ -19,12 +19,12 @@ from zkboot.cli.shared import (
     speaker,
     world,
 )
-from zkboot.errors import DONE, UsageError
+from zkboot.errors import EXIT_DONE, UsageError
 from zkboot.restore import execution, plans, restore_point_parser
 from zkboot.settings.keys import Settings
 
 if TYPE_CHECKING:
-    from zkboot.loop.turn import Say
+    from zkboot.loop.cycle import CycleLogger
     from zkboot.world import World
 
 
@@ -102,13 +102,13 @@ def restore(options: Namespace) -> int:
         effect = question.of_restore(options, world(settings), buckets_of(settings).primary, settings, chosen)
     if options.dry_run:
         speaker(options)(f"without --dry-run, this command {effect}")
-        return DONE
+        return EXIT_DONE
     pinned_zxid = None if options.name else chosen.last_zxid  # a backup's name fixes the restore point already
     confirm(options, settings, effect, f"{chosen.manifest.cluster_id} {chosen.last_zxid}", pinned_zxid)
 
-    def restore_and_settle(here: "World", own_settings: Settings, say: "Say") -> int:
+    def restore_and_settle(here: "World", own_settings: Settings, say: "CycleLogger") -> int:
         code = execution.execute_restore_plan(here, own_settings, say, chosen, options.replace_live)
-        if code == DONE:
+        if code == EXIT_DONE:
             moves.settle_after_restore(options, here, own_settings, chosen)
         return code
 
@@ -124,7 +124,7 @@ def _restore_to(options: Namespace) -> int:
     point = restore_point_parser.parse_restore_point(options.before)
     _, repository, cluster_id = open_cluster_backups(options)
     datadir_export.export_datadir(repository, cluster_id, options.name, point, options.to, speaker(options))
-    return DONE
+    return EXIT_DONE
 
 
 def _restore_path(options: Namespace, settings: Settings) -> int:
@@ -142,7 +142,7 @@ def _restore_path(options: Namespace, settings: Settings) -> int:
         found = subtree_restore.compare_with_past(living, past, path, options.delete_newer, options.reuse_numbers)
     print_as(options, found, subtree_restore.format_comparison, subtree_restore.format_comparison_json)
     if found.plan.is_empty or options.dry_run:
-        return DONE
+        return EXIT_DONE
     paths = [
         [one.path for one in part]
         for part in (found.plan.creations, found.plan.data_changes, found.plan.acl_changes, found.plan.deletions)
@@ -151,4 +151,4 @@ def _restore_path(options: Namespace, settings: Settings) -> int:
     confirm(options, settings, effect, f"{found.past.last_zxid} {paths}", found.past.last_zxid)
     subtree_restore.apply_subtree_plan(living, found.plan, speaker(options))
     speaker(options)(f"{path} is back {subtree_restore.describe_restore_point(found.past)}")
-    return DONE
+    return EXIT_DONE

@@ -11,7 +11,7 @@ from enum import StrEnum
 from typing import Any, NamedTuple
 
 from zkboot.errors import UsageError
-from zkboot.text import SECONDS
+from zkboot.text import SECONDS_PER_UNIT
 
 Run = Callable[[Namespace], int]
 Option = Callable[[Any], object]  # adds one option to a parser, or to an argument group
@@ -95,7 +95,7 @@ def one_of(*options: Option) -> Option:
 def duration(text: str) -> float:
     """Return the seconds of a duration such as 90m. The duration must be from one minute to one day."""
     found = re.fullmatch(r"(\d{1,5})([smhd])", text)
-    seconds = float(found[1]) * SECONDS[found[2]] if found else 0.0
+    seconds = float(found[1]) * SECONDS_PER_UNIT[found[2]] if found else 0.0
     if not 60 <= seconds <= 86400:
         raise ArgumentTypeError(f"{text}: write a time from 1m to 1d, such as 90m or 2h")
     return seconds

@@ -5,13 +5,13 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from zkboot.cli.shared import buckets_of, loop, patience_of, settings_of, speaker, world
-from zkboot.errors import DONE, ZkbootError, if_ended
+from zkboot.errors import EXIT_DONE, ZkbootError, remaining_work_on_signal
 from zkboot.host.clock import NodeClock
-from zkboot.loop.lock import node_lock
+from zkboot.loop.lock import hold_node_lock
 from zkboot.settings.keys import Settings
 
 if TYPE_CHECKING:
-    from zkboot.loop.turn import Say
+    from zkboot.loop.cycle import CycleLogger
     from zkboot.world import World
 
 PREFIX = "backup.prefix"
@@ -19,31 +19,31 @@ STORE = ("backup.bucket", "backup.endpoint", "backup.profile")
 LEFT = "the new generation serves, but has no backup yet: type `zkboot backup`"
 
 
-def with_first_backup(options: Namespace, begin: "Callable[[World, Settings, Say], int]", done: str = "") -> int:
+def with_first_backup(options: Namespace, begin: "Callable[[World, Settings, CycleLogger], int]", done: str = "") -> int:
     """Start a generation, back it up, and log `done_message`. Return the exit code.
 
     A `--set` may name the backup location from which a restore reads. The new generation writes to the cluster's own location.
     A failed backup is only a warning, because a pipeline that repeats the command would replace the data again.
     """
     code = loop(_without(options, PREFIX), begin)
-    if code != DONE:
+    if code != EXIT_DONE:
         return code
     settings = settings_of(_without(options, PREFIX, *STORE))
     speak = speaker(options)
     try:
-        with if_ended(LEFT):
+        with remaining_work_on_signal(LEFT):
             _back_up(settings, speak)
     except ZkbootError as error:
         speak(f"WARNING: {LEFT}. The backup failed: {error}")
     speak(done or "done: the new generation serves")
-    return DONE
+    return EXIT_DONE
 
 
 def _back_up(settings: Settings, speak: Callable[[str], None]) -> None:
     from zkboot.upkeep import tasks
 
     if settings.backup.interval:
-        with node_lock(f"{settings.node.state_dir}/backup", patience_of(settings), speak, NodeClock()):
+        with hold_node_lock(f"{settings.node.state_dir}/backup", patience_of(settings), speak, NodeClock()):
             tasks.run_first_backup_of_generation(world(settings), buckets_of(settings), settings, speak)
 
 

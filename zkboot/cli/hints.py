@@ -11,9 +11,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import NamedTuple
 
-from zkboot.errors import Ended, ZkbootError
+from zkboot.errors import EndedBySignal, ZkbootError
 from zkboot.settings import secrets
-from zkboot.text import for_shell
+from zkboot.text import quote_for_shell
 
 ON_MEMBER = (
     *("plan", "config", "leave", "reseed", "create", "restart", "reload"),
@@ -58,7 +58,7 @@ class Hints(NamedTuple):
         """
         if self.cluster or self.reading:
             text = ZKBOOT.sub(lambda found: self._command(found, speaker), text)
-        return AWS.sub(lambda found: f"{found[0]} --region {for_shell(self.region)}", text) if self.region else text
+        return AWS.sub(lambda found: f"{found[0]} --region {quote_for_shell(self.region)}", text) if self.region else text
 
     def output(self, output: str, speaker: str) -> str:
         """Rewrite a command's output like `rewrite_text`, line by line. A line may be JSON."""
@@ -93,7 +93,7 @@ class Hints(NamedTuple):
         if reads and "--from" not in given:
             # Only the history commands get --of: `backups` exists to show the cluster ids, and a backup's name gives its cluster.
             wanted += [(flag, value) for flag, value in self.reading if flag != "--of" or name in OF_PAST]
-        yield from (f"{flag} {for_shell(value)}" for flag, value in wanted if value and flag not in given)
+        yield from (f"{flag} {quote_for_shell(value)}" for flag, value in wanted if value and flag not in given)
         if self.copies and name in OF_BUCKET and not {"--copies", "--from"} & {*given}:
             yield "--copies"
 
@@ -111,8 +111,8 @@ class Hints(NamedTuple):
         except ZkbootError as error:
             self.error(error)
             raise
-        except Ended as ended:
-            ended.left = self.text(ended.left)
+        except EndedBySignal as ended:
+            ended.remaining_work = self.text(ended.remaining_work)
             raise
 
 

@@ -8,7 +8,7 @@ from zkboot.cli.command import FROM_ANYWHERE, Group, command, one_of, option
 from zkboot.cli.hints import place_of
 from zkboot.cli.places import open_cluster_backups
 from zkboot.cli.shared import print_as
-from zkboot.errors import DONE, FAILED, WAITING, UnknownFact, ZkbootError
+from zkboot.errors import EXIT_DONE, EXIT_FAILED, EXIT_WAITING, UnknownFact, ZkbootError
 from zkboot.restore import restore_point_parser
 from zkboot.stream import search
 
@@ -40,8 +40,8 @@ def history(options: Namespace) -> int:
     if options.json and not told.is_complete:
         print(*past.history_limits(told), sep="\n", file=sys.stderr)
     if told.events:
-        return DONE
-    return FAILED if told.is_complete else WAITING
+        return EXIT_DONE
+    return EXIT_FAILED if told.is_complete else EXIT_WAITING
 
 
 @command(
@@ -81,8 +81,8 @@ def show(options: Namespace) -> int:
     else:
         sys.stdout.buffer.write(told.znode.data)
     if told.znode:
-        return DONE
-    return WAITING if found.gap_reason else FAILED
+        return EXIT_DONE
+    return EXIT_WAITING if found.gap_reason else EXIT_FAILED
 
 
 @command(Group.LOOK, "zkboot top --since '30m ago'", SINCE, *PLACE, OF, *FROM_ANYWHERE)
@@ -99,4 +99,4 @@ def top(options: Namespace) -> int:
     since = restore_point_parser.parse_restore_point(options.since)
     settings, repository, cluster_id = open_cluster_backups(options)
     print_as(options, tree_usage.build_usage_report(repository, settings, cluster_id, since), past.top, past.top_json)
-    return DONE
+    return EXIT_DONE

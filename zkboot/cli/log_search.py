@@ -17,7 +17,7 @@ from zkboot.remote.progress import UNIT as REQUEST
 from zkboot.restore import time_parser
 from zkboot.settings.keys import Aws
 from zkboot.settings.loading import load
-from zkboot.text import instant_in_ms, readable
+from zkboot.text import escape_unprintable, format_time_with_ms
 
 # Lines that show neither a decision nor a problem: ZooKeeper's lines below WARN, and the frames of a stack trace.
 ASIDE = re.compile(r"\S+ \S+ \[myid:\S*\] (TRACE|DEBUG|INFO) |\s+(at |\.\.\. \d+ more)")
@@ -113,7 +113,7 @@ def _read(asked: Asked) -> Iterator[StoredEvent]:
             begun = True
             failure = ""
         except UnknownFact as error:
-            if not begun or error.lasts:
+            if not begun or error.is_permanent:
                 raise
             if str(error) != failure:
                 print(f"zkboot: {error}", file=sys.stderr)
@@ -139,7 +139,7 @@ def _by_instance(events: Iterable[StoredEvent]) -> Iterator[str]:
     for told in events:
         boots.setdefault(_parts(told)[0], []).extend(told.message.rstrip("\n").split("\n"))
     for instance, boot in boots.items():
-        yield from (readable(line, "\t") for line in (f"{instance}:", *(f"  {line}" for line in boot)))
+        yield from (escape_unprintable(line, "\t") for line in (f"{instance}:", *(f"  {line}" for line in boot)))
 
 
 def as_text(told: StoredEvent) -> str:
@@ -149,12 +149,16 @@ def as_text(told: StoredEvent) -> str:
     """
     instance, unit = _parts(told)
     lines = OWN_TIME.sub("", told.message.removeprefix(f"{unit}: ")).rstrip("\n").split("\n")
-    return "\n".join(readable(f"{instant_in_ms(told.time / 1000)} {instance} {unit}: {line}", "\t") for line in lines)
+    return "\n".join(
+        escape_unprintable(f"{format_time_with_ms(told.time / 1000)} {instance} {unit}: {line}", "\t") for line in lines
+    )
 
 
 def as_json(told: StoredEvent) -> str:
     instance, unit = _parts(told)
-    return json.dumps({"time": instant_in_ms(told.time / 1000), "instance": instance, "unit": unit, "message": told.message})
+    return json.dumps(
+        {"time": format_time_with_ms(told.time / 1000), "instance": instance, "unit": unit, "message": told.message}
+    )
 
 
 def _where(options: argparse.Namespace) -> tuple[Aws, str]:

@@ -12,11 +12,11 @@ from zkboot.cli import watch
 from zkboot.cli.command import FROM_ANYWHERE, REGION, Document, Group, OnMember, command, duration, one_of, option
 from zkboot.cli.hints import place_of
 from zkboot.cli.shared import bucket_of, error_line, print_as, runs_longer, settings_of, speaker, world
-from zkboot.errors import DONE, UnknownFact, UsageError
+from zkboot.errors import EXIT_DONE, UnknownFact, UsageError
 from zkboot.settings import secrets
 from zkboot.settings.keys import EXTRA, KEYS
 from zkboot.settings.loading import load_with_origins
-from zkboot.text import readable, table
+from zkboot.text import escape_unprintable, format_table
 
 
 def _interval(text: str) -> float:
@@ -81,7 +81,7 @@ def _status_from_outside(options: Namespace) -> int:
         watch.repeat(lambda: show(look()), options.watch, options.json)
     found = waiting.wait(look, speaker(options), options.timeout) if options.wait else look()
     print(show(found))
-    return DONE if options.wait else verdict.health(found).exit_code
+    return EXIT_DONE if options.wait else verdict.health(found).exit_code
 
 
 @command(Group.LOOK, "zkboot clusters --region eu-west-1", REGION)
@@ -97,7 +97,7 @@ def clusters(options: Namespace) -> int:
     print_as(options, found, overview.clusters, overview.clusters_json)
     for why in unknown:
         print(error_line(UnknownFact(f"some versions are unknown: {why}"), options.json), file=sys.stderr)
-    return DONE
+    return EXIT_DONE
 
 
 @command(
@@ -112,7 +112,7 @@ def plan(options: Namespace) -> int:
     It changes nothing. The exit code is this node's verdict: 0 healthy, 3 waiting or unknown, 4 halted.
     """
     from zkboot.cli import output
-    from zkboot.loop.turn import plan as next_turn
+    from zkboot.loop.cycle import plan_cycle as next_turn
 
     settings = settings_of(options)
     turn = next_turn(world(settings), settings)
@@ -150,10 +150,10 @@ def logs(options: Namespace) -> int:
         found = True
         print(line, flush=options.follow)
     if not found:
-        problem = f"no message in the log group {asked.group} matches, with --since {readable(options.since)}"
+        problem = f"no message in the log group {asked.group} matches, with --since {escape_unprintable(options.since)}"
         advice = "go further back, as with --since 7d; check --unit and --instance; or add --all for routine messages"
         print(f"zkboot: {problem}: {advice}", file=sys.stderr)
-    return DONE
+    return EXIT_DONE
 
 
 @command(Group.LOOK, "zkboot config --set zookeeper.tick_time=1000", on_member=OnMember(Document.LOOK))
@@ -169,8 +169,8 @@ def config(options: Namespace) -> int:
     if options.json:
         print(*(json.dumps({"key": key, "value": value, "origin": origin}) for key, value, origin in rows), sep="\n")
     else:
-        print(*table((key, json.dumps(value), origin) for key, value, origin in rows), sep="\n")
-    return DONE
+        print(*format_table((key, json.dumps(value), origin) for key, value, origin in rows), sep="\n")
+    return EXIT_DONE
 
 
 def _without_secrets(name: str, value: object) -> object:
@@ -184,4 +184,4 @@ def _without_secrets(name: str, value: object) -> object:
 def version(options: Namespace) -> int:
     """Show the version."""
     print(json.dumps({"version": __version__}) if options.json else f"zkboot {__version__}")
-    return DONE
+    return EXIT_DONE

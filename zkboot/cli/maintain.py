@@ -5,8 +5,8 @@ from argparse import Namespace
 
 from zkboot.cli.command import CONFIRM, FROM_ANYWHERE, Document, Group, OnMember, command, one_of, option
 from zkboot.cli.shared import confirm, settings_of, speaker, world
-from zkboot.errors import DONE, Stale, UnknownFact, UsageError, ZkbootError
-from zkboot.text import table
+from zkboot.errors import EXIT_DONE, StaleState, UnknownFact, UsageError, ZkbootError
+from zkboot.text import format_table
 
 RESTART = OnMember(Document.OPERATE, "--abort --confirm", lambda options: not options.new_password)
 
@@ -38,7 +38,7 @@ def restart(options: Namespace) -> int:
         speak(rolling.abort(world(settings), settings))
     else:  # the plan is a constant, because the estimate of the write stall may change while the operator answers
         speak(rolling.begin(world(settings), settings, lambda effect: confirm(options, settings, effect, plan="restart")))
-    return DONE
+    return EXIT_DONE
 
 
 def _with_new_password(options: Namespace) -> int:
@@ -57,7 +57,7 @@ def _with_new_password(options: Namespace) -> int:
     facts = gather(settings)
     awaited = [str(facts.pause)] if facts.pause else verdict.awaited(facts)
     if awaited:
-        raise Stale(f"nothing was done, because the cluster is not at rest ({'; '.join(awaited)})", rolling.LATER)
+        raise StaleState(f"nothing was done, because the cluster is not at rest ({'; '.join(awaited)})", rolling.LATER)
     rolling.expect_able(S3Store(settings), settings.cluster, [member.id for member in facts.members])
     rolling.replace_password(settings)
     again = f"zkboot restart --cluster {settings.cluster}"
@@ -101,8 +101,8 @@ def client(options: Namespace) -> int:
         if options.json:
             print(json.dumps({"clients": [certificate._asdict() for certificate in certificates]}))
         else:
-            print("\n".join(table([clients.Client._fields, *certificates])))
-        return DONE
+            print("\n".join(format_table([clients.Client._fields, *certificates])))
+        return EXIT_DONE
     if options.task == "issue":
         issued_before = clients.has_valid_key(store, settings.cluster, options.name)
         made = clients.issue(store, settings, options.name, options.ca)
@@ -134,7 +134,7 @@ def client(options: Namespace) -> int:
                 f"run `zkboot reload --cluster {settings.cluster}`, or `sudo zkboot reload` on a member, until it succeeds",
             )
         speak(f"the certificate {options.name} is revoked; its open connections last until `zkboot restart`{plain}")
-    return DONE
+    return EXIT_DONE
 
 
 @command(Group.REPAIR, "zkboot reload", on_member=OnMember(Document.OPERATE))
@@ -145,7 +145,7 @@ def reload(options: Namespace) -> int:
     settings = settings_of(options)
     clients.reload(world(settings), settings)
     speaker(options)("the members read the certificates within a minute")
-    return DONE
+    return EXIT_DONE
 
 
 def _reloaded(options: Namespace) -> bool:
@@ -155,6 +155,6 @@ def _reloaded(options: Namespace) -> bool:
     assert reload.on_member is not None
     argv = ["reload", "--json"] if options.json else ["reload"]
     try:
-        return sending.send(Namespace(**vars(options), instance=None), argv, reload.on_member) == DONE
+        return sending.send(Namespace(**vars(options), instance=None), argv, reload.on_member) == EXIT_DONE
     except ZkbootError:
         return False

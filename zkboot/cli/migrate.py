@@ -20,9 +20,9 @@ from zkboot.cli.shared import (
     speaker,
     world,
 )
-from zkboot.errors import DONE, FAILED, UsageError, ZkbootError
+from zkboot.errors import EXIT_DONE, EXIT_FAILED, UsageError, ZkbootError
 from zkboot.host.clock import NodeClock
-from zkboot.loop.lock import node_lock
+from zkboot.loop.lock import hold_node_lock
 from zkboot.settings.keys import Settings
 from zkboot.settings.loading import load_with_origins, missing
 
@@ -63,7 +63,7 @@ def adopt(options: Namespace) -> int:
     from zkboot.migrate import adoption_checks
 
     if options.check:
-        with files.unknown_on_error():
+        with files.os_errors_as_unknown_fact():
             return _check(options)
     settings = settings_of(options)
     if options.through:
@@ -72,16 +72,16 @@ def adopt(options: Namespace) -> int:
         def given(name: str) -> bool:
             return loaded.origin(name) != "default"
 
-        tls = world(settings).tls.to_connect()
+        tls = world(settings).tls.client_options()
         for change in adoption_checks.require_adoptable(settings, options.through, given, loaded.file, tls):
             speaker(options)(f"this server changes: {change}")
         confirm(options, settings, "puts this node's data and server under zkboot's control, and starts the server")
         adoption_checks.require_former_server_stopped(settings)  # the operator may have taken long to confirm
         return loop(options, lambda w, s, tell: adoptions.adopt_live_member(w, s, tell, options.through))
     confirm(options, settings, "moves the cluster to this node's Auto Scaling group")
-    with node_lock(settings.node.state_dir, patience_of(settings), speaker(options), NodeClock()):
+    with hold_node_lock(settings.node.state_dir, patience_of(settings), speaker(options), NodeClock()):
         speaker(options)(adoptions.move_cluster_to_this_group(world(settings), settings))
-    return DONE
+    return EXIT_DONE
 
 
 def _check(options: Namespace) -> int:
@@ -128,7 +128,7 @@ def _check(options: Namespace) -> int:
                 {"obstacles": obstacles, "changes": found.change_notices, "settings": former_settings.format_as_toml(lacking)}
             )
         )
-        return FAILED if obstacles or lacking else DONE
+        return EXIT_FAILED if obstacles or lacking else EXIT_DONE
     print(f"The server is process {former.pid}, with {former.config_path}.")
     for title, lines in (("With zkboot", found.change_notices), ("Do this first", obstacles)):
         if lines:
@@ -137,11 +137,11 @@ def _check(options: Namespace) -> int:
         print(f"\n{adoption_checks.describe_settings_to_add(lacking, loaded.file)}")
     if obstacles or lacking:
         print("\nNot ready: leave the server running, and check again afterwards.")
-        return FAILED
+        return EXIT_FAILED
     stop = "; ".join(f"sudo systemctl disable --now {unit}" for unit in former_server.find_autostart_units())
     print("\nReady. Switch off what manages this server or its files, such as Puppet, Ansible or Exhibitor.")
     print(f"Stop the server ({stop or former.stop_hint}), and run: sudo zkboot adopt --through {through}")
-    return DONE
+    return EXIT_DONE
 
 
 @command(
@@ -175,4 +175,4 @@ def import_(options: Namespace) -> int:
     restore_line = f"zkboot restore {made.name} --adopt-cluster-id"
     hint = f"{restore_line} --cluster {settings.cluster}" if remote else f"sudo {restore_line}"
     speak(f"imported {options.path} as backup {made.name}; to continue from it, type: {hint}", backup=made.name)
-    return DONE
+    return EXIT_DONE

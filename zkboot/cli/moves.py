@@ -6,8 +6,8 @@ from collections.abc import Callable
 from zkboot.backup.restore_source import parse_restore_source
 from zkboot.cli.places import meant
 from zkboot.cli.shared import buckets_of, confirm, nothing_done, speaker, world
-from zkboot.errors import DONE, UnknownFact, if_ended
-from zkboot.loop.turn import plan
+from zkboot.errors import EXIT_DONE, UnknownFact, remaining_work_on_signal
+from zkboot.loop.cycle import plan_cycle
 from zkboot.model import ClusterRecord, GenerationState
 from zkboot.operator import preconditions
 from zkboot.operator.preconditions import Refused
@@ -36,7 +36,7 @@ def mark_competitors(options: Namespace, settings: Settings) -> int:
     buckets = buckets_of(settings)
     speak = speaker(options)
     with nothing_done():
-        record, _ = records.read(here.store, settings.cluster) or (None, "")
+        record, _ = records.read_record(here.store, settings.cluster) or (None, "")
         if record is None:
             raise Refused(f"cluster {settings.cluster} has no record: nothing was done", "to restore it too, add --from")
         named = meant(options, buckets.primary)
@@ -53,10 +53,10 @@ def mark_competitors(options: Namespace, settings: Settings) -> int:
     )
     if options.dry_run:
         speak(f"without --dry-run, this command {effect}")
-        return DONE
+        return EXIT_DONE
     confirm(options, settings, effect)
     _keep_clients_here(here, buckets, record, competitors, speak)
-    return DONE
+    return EXIT_DONE
 
 
 def expect_restore_is_meant(options: Namespace, here: World, settings: Settings) -> None:
@@ -66,7 +66,7 @@ def expect_restore_is_meant(options: Namespace, here: World, settings: Settings)
     """
     if not options.clients_stay_here or options.replace_live or options.dry_run:
         return
-    seen = plan(here, settings).observation
+    seen = plan_cycle(here, settings).observation
     if (
         seen is None
         or not isinstance(seen.record, ClusterRecord)
@@ -93,13 +93,13 @@ def settle_after_restore(options: Namespace, here: World, settings: Settings, ch
     speak = speaker(options)
     unfinished = "the restored cluster serves. If the clients stay here, type `zkboot restore --clients-stay-here`"
     try:
-        record, _ = records.read(here.store, settings.cluster) or (None, "")
+        record, _ = records.read_record(here.store, settings.cluster) or (None, "")
         if record is None:
             raise UnknownFact("the record is missing")
         source_id = active_cluster.find_competing_cluster_id(
             parse_restore_source(chosen.source), chosen.manifest, record.cluster_id, settings
         )
-        with if_ended(unfinished):
+        with remaining_work_on_signal(unfinished):
             if source_id and (options.clients_stay_here or options.planned_move):
                 _keep_clients_here(here, buckets, record, {source_id: chosen.last_zxid}, speak)
             elif source_id:
@@ -109,7 +109,7 @@ def settle_after_restore(options: Namespace, here: World, settings: Settings, ch
     except UnknownFact as error:
         speak(f"WARNING: the restored cluster serves, but {error}")
         return
-    if warning := here.backups.moved(record.cluster_id):
+    if warning := here.backups.describe_move(record.cluster_id):
         speak(f"WARNING: {warning}")
 
 
@@ -117,7 +117,7 @@ def _keep_clients_here(
     here: World, buckets: BackupBuckets, record: ClusterRecord, competitors: dict[str, int], speak: Callable[[str], None]
 ) -> None:
     active_cluster.mark_competitors_moved(buckets, record.cluster_id, competitors)
-    here.backups.moved(record.cluster_id)  # this node's alarm ends at once
+    here.backups.describe_move(record.cluster_id)  # this node's alarm ends at once
     where = " and ".join(str(repository.location) for repository in buckets.repositories)
     speak(f"the clients stay here: cluster {' and '.join(sorted(competitors))} is marked as moved in {where}")
 
@@ -132,7 +132,7 @@ def _announce_when_known(
     deadline = here.clock.monotonic() + active_cluster.max_seconds_between_segments(settings) + 2 * settings.timing.turn_pause
     while True:
         try:
-            here.backups.announce(record, buckets.primary.list_objects().listed_at, speak)
+            here.backups.write_move_marker(record, buckets.primary.list_objects().listed_at, speak)
             return
         except UnknownFact as error:
             if isinstance(error, active_cluster.NoEvidence) or here.clock.monotonic() >= deadline:

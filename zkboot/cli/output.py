@@ -6,13 +6,13 @@ from itertools import chain
 
 from zkboot.cli.schema import plain
 from zkboot.cli.status import Figures, Status
+from zkboot.loop.cycle import CycleResult
 from zkboot.loop.pause import Pause
-from zkboot.loop.turn import Turn
 from zkboot.model import Configuration, Decision, Disk, DiskState, Mode, Observation, Quorum, Report, Role, Server, Unknown
 from zkboot.policy import data_loss, explain_skipped_rows, server_health
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.terms import failure_tolerance
-from zkboot.text import span, table
+from zkboot.text import format_duration, format_table
 
 Row = tuple[str, ...]
 FIGURES = ("version", "behind", "clients", "up for")
@@ -47,27 +47,27 @@ def status_json(told: Status) -> str:
     return json.dumps(plain(told), sort_keys=True)
 
 
-def plan(turn: Turn) -> str:
+def plan(turn: CycleResult) -> str:
     """Describe the cycle's decision: the row of the decision table, the action and the reason."""
     decision = turn.decision
-    return f"next turn (row {decision.row}, {decision.action}): {turn.sentence}{_change(decision)}"
+    return f"next turn (row {decision.row}, {decision.action}): {turn.message}{_change(decision)}"
 
 
-def plan_json(turn: Turn) -> str:
+def plan_json(turn: CycleResult) -> str:
     return json.dumps(plain(turn.decision), sort_keys=True)
 
 
-def why(turn: Turn) -> str:
+def why(turn: CycleResult) -> str:
     """List, for each row above the row that matched, the condition that does not hold."""
     assert turn.observation is not None
     rows = [
         (row.name, f"row {row.number:2} does not match; it requires that {text}")
         for row, text in explain_skipped_rows(turn.observation)
     ]
-    return "\n".join(table([*rows, (turn.decision.name, f"row {turn.decision.row:2} matches")]))
+    return "\n".join(format_table([*rows, (turn.decision.name, f"row {turn.decision.row:2} matches")]))
 
 
-def why_json(turn: Turn) -> str:
+def why_json(turn: CycleResult) -> str:
     assert turn.observation is not None
     rows = explain_skipped_rows(turn.observation)
     return json.dumps([{"row": row.number, "row_name": row.name, "asks": text} for row, text in rows])
@@ -125,7 +125,7 @@ def _members(view: ClusterView, figures: Mapping[int, Figures]) -> Iterator[str]
     if servers:
         header = ("id", "role", "address", "instance", "zone", "server", *(FIGURES if figures else ()), "instance is")
         rows = ((*_member(view, s), *_figures(s, figures), _instance(view, s)) for s in sorted(servers))
-        yield from table([header, *rows], "  ")
+        yield from format_table([header, *rows], "  ")
 
 
 def _figures(server: Server, figures: Mapping[int, Figures]) -> Row:
@@ -133,7 +133,7 @@ def _figures(server: Server, figures: Mapping[int, Figures]) -> Row:
     if not figures:
         return ()
     own = figures.get(server.id, Figures())
-    known = (own.version, own.behind, own.connections, None if own.uptime is None else span(own.uptime))
+    known = (own.version, own.behind, own.connections, None if own.uptime is None else format_duration(own.uptime))
     return tuple("?" if value is None else str(value) for value in known)
 
 
@@ -219,7 +219,7 @@ def _reports(view: ClusterView) -> Iterator[str]:
         yield f"reports: unknown: {reports.why}"
     elif reports:
         header = ("report of", "address", "holds", "server", "generation", "epoch", "zxid")
-        yield from table([header, *map(_report, reports.values())], "  ")
+        yield from format_table([header, *map(_report, reports.values())], "  ")
 
 
 def _report(report: Report) -> Row:

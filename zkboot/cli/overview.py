@@ -12,7 +12,7 @@ from zkboot.remote import verdict
 from zkboot.remote.clusters import Cluster
 from zkboot.remote.facts import Facts, Member
 from zkboot.remote.holdups import failing_launches, other_holdups
-from zkboot.text import readable, span, table
+from zkboot.text import escape_unprintable, format_duration, format_table
 
 WARNINGS = {  # a warning is shown if its metric is above 0
     "Impaired": "a server is stuck, was just restarted for that, or its tree differs",
@@ -43,7 +43,7 @@ def status(facts: Facts, place: Hints = AS_SAID) -> str:
     if facts.members:
         keys = ("instance", "zone", "lifecycle", "server", "zkboot", "behind", "connections")
         rows = [(*(_cell(one[key]) for key in keys), _doing(one["action"]), _ago(one["age"])) for one in told["members"]]
-        lines += table([(*keys[:-1], "clients", "zkboot does", "reported"), *rows], "  ")
+        lines += format_table([(*keys[:-1], "clients", "zkboot does", "reported"), *rows], "  ")
     lines += [f"image: {version}" for version in told["versions"]]
     lines.append(f"age of the newest backup: {_age(told['backup_age'])}")
     if facts.pause:
@@ -54,7 +54,7 @@ def status(facts: Facts, place: Hints = AS_SAID) -> str:
         if senders := [member.id for member in facts.members if member.metrics.get(metric)]:
             lines.append(f"WARNING: {warning}; `zkboot status --instance {senders[0]}` has the details")
     problems = _problems(facts)
-    lines += [readable(holdup.problem) for holdup in other_holdups(facts, problems)]
+    lines += [escape_unprintable(holdup.problem) for holdup in other_holdups(facts, problems)]
     lines += [_in_lines(problem, place) for problem in problems]
     serving = f"{sum(member.serves for member in facts.members)} of {facts.desired} instances are known to serve"
     more = "" if told["tolerance"] is None else f"; {told['tolerance']} more may fail"
@@ -62,15 +62,15 @@ def status(facts: Facts, place: Hints = AS_SAID) -> str:
         more = "; no fresh metrics of a leader are known: see `zkboot logs`, or ask a member: `zkboot status --live`"
     if failing := failing_launches(facts):
         more += f"; not coming into service: {', '.join(failing)}"
-    return readable(place.text("\n".join([*lines, f"{told['health']}: {serving}{more}"])), "\n")
+    return escape_unprintable(place.text("\n".join([*lines, f"{told['health']}: {serving}{more}"])), "\n")
 
 
 def _in_lines(problem: ZkbootError, place: Hints) -> str:
     """Format a problem. A halt gets a line for each of the operator's choices."""
     if not isinstance(problem, verdict.MemberHalted) or not problem.choices:
-        return place.text(readable(str(problem)))
+        return place.text(escape_unprintable(str(problem)))
     why, _, rest = str(problem).partition("; ".join(problem.choices))
-    return place.text("\n  - ".join(map(readable, (why.rstrip(), *problem.choices))) + readable(rest))
+    return place.text("\n  - ".join(map(escape_unprintable, (why.rstrip(), *problem.choices))) + escape_unprintable(rest))
 
 
 def _problems(facts: Facts) -> list[ZkbootError]:
@@ -96,10 +96,10 @@ def _status(facts: Facts, place: Hints) -> dict[str, Any]:
         "origin": plain(facts.record.origin) if facts.record else None,
         "losses": plain(facts.record.losses) if facts.record else [],
         "backup_age": _whole(ensemble["BackupAge"]),
-        "paused_for": round(facts.pause.left) if facts.pause else None,
+        "paused_for": round(facts.pause.seconds_left) if facts.pause else None,
         "versions": list(facts.versions),
         "changes": list(verdict.changes(facts)),
-        "problems": [place.error(error).facts for error in _problems(facts)],
+        "problems": [place.error(error).json_fields for error in _problems(facts)],
         "members": [_member(member, facts.now) for member in facts.members],
     }
 
@@ -139,8 +139,8 @@ def clusters(found: list[Cluster]) -> str:
         )
         for c in found
     ]
-    lines = table([("cluster", "health", "tolerance", "in service", "version", "backup age", "under way"), *rows])
-    return readable("\n".join(lines), "\n") if found else "there is no cluster in this region and account"
+    lines = format_table([("cluster", "health", "tolerance", "in service", "version", "backup age", "under way"), *rows])
+    return escape_unprintable("\n".join(lines), "\n") if found else "there is no cluster in this region and account"
 
 
 def clusters_json(found: list[Cluster]) -> str:
@@ -161,8 +161,8 @@ def _doing(action: object) -> str:
 
 
 def _ago(seconds: float | None) -> str:
-    return "?" if seconds is None else f"{span(seconds)} ago"
+    return "?" if seconds is None else f"{format_duration(seconds)} ago"
 
 
 def _age(seconds: float | None) -> str:
-    return "unknown" if seconds is None else span(seconds)
+    return "unknown" if seconds is None else format_duration(seconds)

@@ -18,8 +18,8 @@ from zkboot.cli.command import Command, Document, Group, command, option
 from zkboot.cli.completion import script
 from zkboot.cli.hints import place_of
 from zkboot.cli.shared import error_line
-from zkboot.errors import DONE, FAILED, Ended, UsageError, ZkbootError
-from zkboot.loop import say
+from zkboot.errors import EXIT_DONE, EXIT_FAILED, EndedBySignal, UsageError, ZkbootError
+from zkboot.loop import cycle_log
 from zkboot.settings import secrets
 
 EXIT_CODES = """\
@@ -44,7 +44,7 @@ def completion(options: argparse.Namespace) -> int:
         actions = _with_options(Parser(), one)._actions
         offers[name] = [word for action in actions for word in action.option_strings or action.choices or ()]
     print(script(options.shell, offers))
-    return DONE
+    return EXIT_DONE
 
 
 @command(
@@ -81,18 +81,18 @@ def guarded(work: Callable[[], int], argv: list[str]) -> int:
         code = work()
         print(end="", flush=True)  # fails here if standard output is closed
         return code
-    except Ended as ended:
-        failure = ZkbootError(f"ended by {signal.Signals(ended.number).name}", ended.left or _what_is_left(argv))
-        failure.exit_code = 128 + ended.number
+    except EndedBySignal as ended:
+        failure = ZkbootError(f"ended by {signal.Signals(ended.signal_number).name}", ended.remaining_work or _what_is_left(argv))
+        failure.exit_code = 128 + ended.signal_number
         return _complain(failure, argv)
     except BrokenPipeError:  # the reader of the output has ended (`zkboot status | head`)
-        say.mute(sys.stdout)
-        return FAILED
+        cycle_log.redirect_to_devnull(sys.stdout)
+        return EXIT_FAILED
     except ZkbootError as error:
         return _complain(error, argv)
     except Exception as error:
         if isinstance(error, OSError) and error.errno == errno.ENOSPC:
-            say.mute(sys.stdout)
+            cycle_log.redirect_to_devnull(sys.stdout)
             return _complain(ZkbootError(f"{error.filename or 'standard output'}: {error.strerror}"), argv)
         advice = "" if "--debug" in argv else "please report it with the output of the same command and --debug"
         return _complain(ZkbootError(f"this is a bug in zkboot: {type(error).__name__}: {error}", advice), argv)
@@ -147,7 +147,7 @@ def _dispatch(options: argparse.Namespace, argv: list[str]) -> int:
 
 
 def _end(number: int, frame: FrameType | None) -> NoReturn:
-    raise Ended(number)
+    raise EndedBySignal(number)
 
 
 def _complain(error: ZkbootError, argv: list[str]) -> int:

@@ -12,7 +12,7 @@ from zkboot.restore.history_reader import ZnodeEvent, ZnodeHistory
 from zkboot.restore.stream_coverage import StreamGap
 from zkboot.restore.tree_usage import UsageReport
 from zkboot.stream.point_in_time import RestoreChain, describe_gap
-from zkboot.text import for_shell, instant_in_ms, mib, readable, span, table
+from zkboot.text import escape_unprintable, format_duration, format_size, format_table, format_time_with_ms, quote_for_shell
 from zkboot.zookeeper.file_formats.znode_tree import Znode
 
 KEPT = "\n\t"  # in a znode's data
@@ -36,7 +36,7 @@ def seen(path: str, found: RestoreChain, tree: dict[str, Znode]) -> Seen:
 
 
 def format_history(told: ZnodeHistory, below: bool, place: Hints = AS_SAID) -> str:
-    path = readable(told.path)
+    path = escape_unprintable(told.path)
     backup = told.chain.manifest.name
     if not told.events:
         if told.since.text:
@@ -46,7 +46,7 @@ def format_history(told: ZnodeHistory, below: bool, place: Hints = AS_SAID) -> s
         else:
             answer = f"{path} is not in what could be read, from backup {backup} on. It may have existed in a gap."
         return "\n".join([answer, *history_limits(told)])
-    lines = table(_cells(event, below) for event in told.events)
+    lines = format_table(_cells(event, below) for event in told.events)
     last = told.events[-1]
     if any(event.session is None for event in told.events):
         where = f"From before backup {backup}{' and from the gaps' if told.gaps else ''}"
@@ -62,7 +62,7 @@ def format_history(told: ZnodeHistory, below: bool, place: Hints = AS_SAID) -> s
             zxid, count = told.recursive_delete
             noun = "znodes" if count > 1 else "znode"
             change = f"that session deleted it and {count:,} {noun} below it"
-        again = f"zkboot show {for_shell(last.path)} --before 0x{zxid:x}"
+        again = f"zkboot show {quote_for_shell(last.path)} --before 0x{zxid:x}"
         lines.append(f"As it was before {change}: {place.text(again)}")
     return "\n".join(lines)
 
@@ -72,16 +72,18 @@ def history_limits(told: ZnodeHistory) -> list[str]:
     lines = [f"GAP: {_describe_gap(gap)}. Changes in it may be missing here." for gap in told.gaps]
     if deleted := told.deleted_in_gaps:
         more = f" and {len(deleted) - 1:,} more" if len(deleted) > 1 else ""
-        lines.append(f"Deleted in a gap, because the next backup lacks it: {readable(deleted[0])}{more}.")
+        lines.append(f"Deleted in a gap, because the next backup lacks it: {escape_unprintable(deleted[0])}{more}.")
     if told.unread_backup_count:
         lines.append(f"Older backups ({told.unread_backup_count}) were not read, because the stream does not reach back to them.")
-    until = f"The bucket has all {'other ' if told.gaps else ''}changes up to {span(told.chain.age_seconds)} ago."
+    until = f"The bucket has all {'other ' if told.gaps else ''}changes up to {format_duration(told.chain.age_seconds)} ago."
     return [*lines, f"{until} Nothing later is known, because {told.chain.gap_reason}." if told.chain.gap_reason else until]
 
 
 def _describe_gap(gap: StreamGap) -> str:
     times = [
-        f"{word} {instant_in_ms(time)}" for word, time in (("after", gap.began_at), ("before", gap.ended_at)) if time is not None
+        f"{word} {format_time_with_ms(time)}"
+        for word, time in (("after", gap.began_at), ("before", gap.ended_at))
+        if time is not None
     ]
     return describe_gap(gap.after_zxid, gap.last_zxid) + (f" (made {' and '.join(times)})" if times else "")
 
@@ -89,8 +91,8 @@ def _describe_gap(gap: StreamGap) -> str:
 def _cells(event: ZnodeEvent, below: bool) -> tuple[str, ...]:
     by = "" if event.session is None else f"session {_session(event.session)}"
     size = "" if event.size is None else f"{event.size} bytes"
-    path = (readable(event.path),) if below else ()
-    return instant_in_ms(event.timestamp), f"0x{event.zxid:x}", event.action, *path, size, by
+    path = (escape_unprintable(event.path),) if below else ()
+    return format_time_with_ms(event.timestamp), f"0x{event.zxid:x}", event.action, *path, size, by
 
 
 def _session(number: int) -> str:
@@ -103,7 +105,7 @@ def history_json(told: ZnodeHistory) -> str:
         json.dumps(
             {
                 "path": event.path,
-                "time": instant_in_ms(event.timestamp),
+                "time": format_time_with_ms(event.timestamp),
                 "zxid": f"0x{event.zxid:x}",
                 "event": event.action,
                 "session": None if event.session is None else _session(event.session),
@@ -115,24 +117,24 @@ def history_json(told: ZnodeHistory) -> str:
 
 
 def show(told: Seen) -> str:
-    when = f" of {instant_in_ms(told.moment.last_timestamp)}" if told.moment.last_timestamp is not None else ""
+    when = f" of {format_time_with_ms(told.moment.last_timestamp)}" if told.moment.last_timestamp is not None else ""
     gap = f"\nNothing later is known, because {told.moment.gap_reason}." if told.moment.gap_reason else ""
-    path = readable(told.path)
+    path = escape_unprintable(told.path)
     at = f"after transaction 0x{told.moment.last_zxid:x}{when}{gap}"
     if told.znode is None:
         return f"{path} did not exist {at}"
     stat = told.znode.stat
     data = told.znode.data
-    text = readable(data.decode(errors="backslashreplace"), KEPT)
-    changed = f", changed {instant_in_ms(stat.mtime / 1000)} (0x{stat.mzxid:x})" if stat.mzxid != stat.czxid else ""
-    acls = ", ".join(readable(f"{acl.scheme}:{acl.id}:{rights(acl.perms)}") for acl in told.znode.acl)
+    text = escape_unprintable(data.decode(errors="backslashreplace"), KEPT)
+    changed = f", changed {format_time_with_ms(stat.mtime / 1000)} (0x{stat.mzxid:x})" if stat.mzxid != stat.czxid else ""
+    acls = ", ".join(escape_unprintable(f"{acl.scheme}:{acl.id}:{rights(acl.perms)}") for acl in told.znode.acl)
     more = f", and {len(told.children) - CHILDREN:,} more; --json lists all" if len(told.children) > CHILDREN else ""
     return "\n".join(
         (
             f"{path} {at}",
-            f"{told.znode.kind}, created {instant_in_ms(stat.ctime / 1000)} (0x{stat.czxid:x}){changed}, version {stat.version}",
+            f"{told.znode.kind}, created {format_time_with_ms(stat.ctime / 1000)} (0x{stat.czxid:x}){changed}, version {stat.version}",
             f"ACLs: {acls}",
-            f"children: {', '.join(map(readable, told.children[:CHILDREN])) or 'none'}{more}",
+            f"children: {', '.join(map(escape_unprintable, told.children[:CHILDREN])) or 'none'}{more}",
             "data: null" if told.znode.data_is_null else f"data: {len(data)} bytes",
             *((text[:SHOWN],) if data else ()),
             *((f"... These are the first {SHOWN} characters; --raw writes all.",) if len(text) > SHOWN else ()),
@@ -153,7 +155,7 @@ def show_json(told: Seen) -> str:
         {
             "path": told.path,
             "zxid": f"0x{told.moment.last_zxid:x}",
-            "time": None if when is None else instant_in_ms(when),
+            "time": None if when is None else format_time_with_ms(when),
             "gap": told.moment.gap_reason,
             "data": base64.b64encode(znode.data).decode() if znode else None,
             "children": told.children if znode else None,
@@ -170,24 +172,27 @@ def top(told: UsageReport) -> str:
     end = told.chain
     gap = f" Nothing later is known, because {told.chain.gap_reason}." if told.chain.gap_reason else ""
     lines = [
-        f"About {told.total.quantity:,} znodes, {mib(told.total.size)}, {span(end.age_seconds)} ago (transaction 0x{end.last_zxid:x}).{gap}"
+        f"About {told.total.quantity:,} znodes, {format_size(told.total.size)}, {format_duration(end.age_seconds)} ago (transaction 0x{end.last_zxid:x}).{gap}"
     ]
     if told.period:
         began, ended = told.period
-        lines.append(f"Growth and writes are those of the {span(ended - began)} since {instant_in_ms(began)}.")
+        lines.append(f"Growth and writes are those of the {format_duration(ended - began)} since {format_time_with_ms(began)}.")
     for heading, found in (
         (("znodes", "size", "largest subtrees", ""), told.largest),
         (("znodes", "size", "fastest-growing subtrees", ""), told.growing),
         (("writes", "size", "subtrees that are written most", ""), told.busiest_paths),
         (("writes", "size", "sessions that write most", ""), told.busiest_sessions),
     ):
-        rows = [(f"{number:,}", mib(size), readable(name), told.session_addresses.get(name, "")) for name, number, size in found]
-        lines += ["", *table([heading, *rows])] if rows else []
+        rows = [
+            (f"{number:,}", format_size(size), escape_unprintable(name), told.session_addresses.get(name, ""))
+            for name, number, size in found
+        ]
+        lines += ["", *format_table([heading, *rows])] if rows else []
     return "\n".join(lines)
 
 
 def top_json(told: UsageReport) -> str:
-    since, until = map(instant_in_ms, told.period) if told.period else (None, None)
+    since, until = map(format_time_with_ms, told.period) if told.period else (None, None)
     return json.dumps(
         {
             "zxid": f"0x{told.chain.last_zxid:x}",

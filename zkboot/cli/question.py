@@ -5,7 +5,7 @@ from argparse import Namespace
 from zkboot.backup.repository import BackupRepository
 from zkboot.backup.restore_source import parse_restore_source
 from zkboot.errors import UnknownFact, ZkbootError
-from zkboot.loop.turn import plan
+from zkboot.loop.cycle import plan_cycle
 from zkboot.model import ClusterRecord, GenerationState, Observation
 from zkboot.operator import preconditions
 from zkboot.policy.cluster_view import ClusterView
@@ -38,7 +38,7 @@ def _look(world: World, settings: Settings) -> Observation | None:
     The operator is then asked all the same, and the command decides.
     """
     try:
-        return plan(world, settings).observation
+        return plan_cycle(world, settings).observation
     except UnknownFact:
         return None
 
@@ -72,7 +72,7 @@ def of_restore(options: Namespace, world: World, repository: BackupRepository, s
 
 def _is_proved_whole(world: World, seen: Observation, chosen: RestorePlan) -> bool:
     try:
-        return backup_is_lossless(ClusterView(seen), world.backups.backup(chosen.source))
+        return backup_is_lossless(ClusterView(seen), world.backups.describe_backup(chosen.source))
     except UnknownFact:
         return False
 

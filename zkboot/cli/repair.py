@@ -6,8 +6,8 @@ from argparse import Namespace
 from zkboot.cli.command import CONFIRM, FROM_ANYWHERE, Document, Group, OnMember, command, duration, option
 from zkboot.cli.first_backup import with_first_backup
 from zkboot.cli.shared import confirm, loop, nothing_done, settings_of, speaker, world
-from zkboot.errors import DONE, UsageError
-from zkboot.text import span
+from zkboot.errors import EXIT_DONE, UsageError
+from zkboot.text import format_duration
 
 NEW_GENERATION = (
     CONFIRM,
@@ -32,9 +32,11 @@ def pause(options: Namespace) -> int:
     from zkboot.loop import pause
 
     settings = settings_of(options)
-    begun = pause.begin(world(settings), settings.cluster, options.seconds, _typed_on(options))
-    speaker(options)(f"cluster {settings.cluster} is {begun}, for {span(begun.left)}: `zkboot resume` ends this")
-    return DONE
+    begun = pause.begin_pause(world(settings), settings.cluster, options.seconds, _typed_on(options))
+    speaker(options)(
+        f"cluster {settings.cluster} is {begun}, for {format_duration(begun.seconds_left)}: `zkboot resume` ends this"
+    )
+    return EXIT_DONE
 
 
 @command(Group.REPAIR, "zkboot resume", *FROM_ANYWHERE)
@@ -43,9 +45,9 @@ def resume(options: Namespace) -> int:
     from zkboot.loop import pause
 
     settings = settings_of(options)
-    pause.end(world(settings), settings.cluster, _typed_on(options))
+    pause.end_pause(world(settings), settings.cluster, _typed_on(options))
     speaker(options)(f"cluster {settings.cluster} is no longer paused: every node continues within a minute")
-    return DONE
+    return EXIT_DONE
 
 
 def _typed_on(options: Namespace) -> str:
@@ -60,9 +62,9 @@ def leave(options: Namespace) -> int:
     This does by hand what zkboot does when Auto Scaling terminates an instance. If the ensemble would lose its quorum, the
     command waits. Recovery lets this node join again within a minute. To keep it out, run `zkboot pause` first.
     """
-    from zkboot.loop import repeat
+    from zkboot.loop import cycle_commands
 
-    return loop(options, repeat.leave)
+    return loop(options, cycle_commands.leave_and_stop)
 
 
 @command(Group.REPAIR, "zkboot reseed", *NEW_GENERATION, on_member=OnMember(Document.RESCUE, "--confirm --replace-live --abort"))
@@ -101,7 +103,7 @@ def new_generation(options: Namespace, name: str, effect: str) -> int:
     settings = settings_of(options)
     if options.abort:
         speaker(options)(commands.abort(world(settings), settings))
-        return DONE
+        return EXIT_DONE
     with nothing_done():
         question.expect_possible(options, world(settings), settings)
     confirm(options, settings, effect)
@@ -128,4 +130,4 @@ def authority(options: Namespace) -> int:
     from zkboot.operator import renewal
 
     speaker(options)(renewal.renew(options))
-    return DONE
+    return EXIT_DONE

@@ -12,8 +12,8 @@ from zkboot.aws.s3 import S3Store
 from zkboot.cli.command import Document, OnMember
 from zkboot.cli.hints import place_of
 from zkboot.cli.shared import confirm, nothing_done, settings_of
-from zkboot.errors import DONE, UnknownFact, UsageError, ZkbootError
-from zkboot.loop import say
+from zkboot.errors import EXIT_DONE, UnknownFact, UsageError, ZkbootError
+from zkboot.loop import cycle_log
 from zkboot.record import store as records
 from zkboot.remote import choice, run_command
 from zkboot.remote.facts import Facts, Member, for_command, with_launches
@@ -22,7 +22,7 @@ from zkboot.remote.progress import Progress
 from zkboot.remote.request import LIFE, QUESTION, Answer, Question, Request
 from zkboot.remote.run_command import TOO_OLD, NoWay
 from zkboot.settings.keys import Settings
-from zkboot.text import for_shell, readable
+from zkboot.text import escape_unprintable, quote_for_shell
 
 MOST_TRIED = 3
 
@@ -32,7 +32,9 @@ def send(options: Namespace, argv: list[str], way: OnMember) -> int:
     argv = for_member(argv)
     place = place_of(options)
     way.expect_allowed(argv)
-    progress = say.Say(sys.stderr, say.as_json if options.json else say.as_text)
+    progress = cycle_log.DeduplicatingLogger(
+        sys.stderr, cycle_log.format_json_line if options.json else cycle_log.format_text_line
+    )
     with nothing_done():
         settings = settings_of(options)
         facts = for_command(settings, choosing=options.instance is None, acting=way.document is not Document.LOOK)
@@ -41,7 +43,7 @@ def send(options: Namespace, argv: list[str], way: OnMember) -> int:
             progress(f"going on, although this is unknown: {why}")
         if options.command in ("plan", "status") and options.instance is None:  # the member that answers knows only of itself
             for holdup in find_holdups(with_launches(settings, facts)):
-                progress(place.text(readable(holdup.problem)))
+                progress(place.text(escape_unprintable(holdup.problem)))
         members = _members(options, settings, facts)[:MOST_TRIED]
         caller = run_command.caller(settings)
     generation = facts.record.generation if facts.record else 0
@@ -74,7 +76,7 @@ def send(options: Namespace, argv: list[str], way: OnMember) -> int:
         confirm(options, settings, effect)
         return run(member, question.plan, question.before)[0]
     except NoWay as error:
-        by_hand = f"log in to {member.id} and type: sudo zkboot {' '.join(map(for_shell, argv))}"
+        by_hand = f"log in to {member.id} and type: sudo zkboot {' '.join(map(quote_for_shell, argv))}"
         raise NoWay(f"nothing was done, because {error}", by_hand) from error
 
 
@@ -93,7 +95,7 @@ def _first_that_answers(
         try:
             return member, run(member)
         except (NoWay, UnknownFact) as error:
-            if isinstance(error, UnknownFact) and (error.lasts or not harmless):
+            if isinstance(error, UnknownFact) and (error.is_permanent or not harmless):
                 raise
             failures.append(error)
     raise failures[0]
@@ -104,12 +106,12 @@ def _without(answer: Answer, shown: list[str]) -> Answer:
     if not (sys.stdout.isatty() and sys.stderr.isatty()):
         return answer
     lines = answer.output.splitlines(keepends=True)
-    return answer._replace(output="".join(line for line in lines if readable(line.rstrip("\n")) not in shown))
+    return answer._replace(output="".join(line for line in lines if escape_unprintable(line.rstrip("\n")) not in shown))
 
 
 def _show(answer: Answer, adapted: Callable[[str], str]) -> str:
     """Print the member's output and errors. Return the member's confirmation question as JSON, or "" if there is none."""
-    errors, _, question = answer.errors.partition(QUESTION) if answer.code == DONE else (answer.errors, "", "")
+    errors, _, question = answer.errors.partition(QUESTION) if answer.code == EXIT_DONE else (answer.errors, "", "")
     print(adapted(answer.output), end="", flush=True)
     sys.stderr.write(adapted(errors))
     return question

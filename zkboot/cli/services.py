@@ -8,14 +8,14 @@ from typing import TYPE_CHECKING
 from zkboot import __version__
 from zkboot.cli.command import Group, command, option
 from zkboot.cli.shared import loop, settings_of, speaker, stopped_by_signal, world
-from zkboot.errors import DONE, SettingsError
+from zkboot.errors import EXIT_DONE, SettingsError
 from zkboot.host.clock import NodeClock
-from zkboot.loop.lock import node_lock, wanted
+from zkboot.loop.lock import hold_node_lock, is_lock_awaited
 from zkboot.settings.keys import Settings
 from zkboot.settings.loading import load
 
 if TYPE_CHECKING:
-    from zkboot.loop.turn import Say
+    from zkboot.loop.cycle import CycleLogger
     from zkboot.world import World
 
 
@@ -28,11 +28,11 @@ def bootstrap(options: Namespace) -> int:
     member. It never starts an empty ensemble in place of an existing one. It fails after timing.bootstrap_timeout; the recovery
     timer then continues.
     """
-    from zkboot.loop import repeat
+    from zkboot.loop import cycle_commands
 
-    def run(world: "World", settings: Settings, tell: "Say") -> int:
+    def run(world: "World", settings: Settings, tell: "CycleLogger") -> int:
         speaker(options)(f"zkboot {__version__} sets up this instance for cluster {settings.cluster}")
-        return repeat.bootstrap(world, settings, tell)
+        return cycle_commands.bootstrap_node(world, settings, tell)
 
     return loop(options, run)
 
@@ -44,9 +44,9 @@ def wait(options: Namespace) -> int:
     `zkboot bootstrap` does this too. It registers this instance, and prints which are missing. It ends at the group's desired
     capacity, or at once if the cluster has a record or a quorum. It fails after timing.bootstrap_timeout.
     """
-    from zkboot.loop import repeat
+    from zkboot.loop import cycle_commands
 
-    return loop(options, repeat.wait)
+    return loop(options, cycle_commands.wait_for_instances)
 
 
 @command(Group.SYSTEMD, "zkboot timers")
@@ -67,7 +67,7 @@ def timers(options: Namespace) -> int:
     if why := boot_result.why_plain_text(settings):
         speaker(options)(f"WARNING: {why}")
     speaker(options)(boot_result.ending(settings, backups=timers.BACKUP in enabled))
-    return DONE
+    return EXIT_DONE
 
 
 @command(Group.SYSTEMD, "zkboot recover", option("--quiet", "print nothing if the node is healthy"))
@@ -79,17 +79,17 @@ def recover(options: Namespace) -> int:
     """
     from zkboot.loop import quick_check
 
-    checked = sys.argv[1:] == quick_check.TIMER  # by `__main__`; a second probe of a stuck server would cost time
-    said = None if checked else quick_check.healthy(settings_of(options))
+    checked = sys.argv[1:] == quick_check.TIMER_ARGV  # by `__main__`; a second probe of a stuck server would cost time
+    said = None if checked else quick_check.run_quick_check(settings_of(options))
     if said:
         if not options.quiet:
             speaker(options)(said)
-        return DONE
+        return EXIT_DONE
 
-    def run(world: "World", settings: Settings, tell: "Say") -> int:
-        from zkboot.loop import repeat  # only with the lock: while another command works, `recover` often starts in vain
+    def run(world: "World", settings: Settings, tell: "CycleLogger") -> int:
+        from zkboot.loop import cycle_commands  # only with the lock: while another command works, `recover` often starts in vain
 
-        return repeat.recover(world, settings, tell, lambda: wanted(settings.node.state_dir))
+        return cycle_commands.recover_node(world, settings, tell, lambda: is_lock_awaited(settings.node.state_dir))
 
     # The zkboot that holds the lock repairs this node already, and the timer runs again soon.
     return loop(options, run, lambda settings: 0.0)
@@ -110,14 +110,14 @@ def stream(options: Namespace) -> int:
     speak = speaker(options)
     if settings.backup.stream == "off":
         speak("no transactions are sent, because backup.stream is off")
-        return DONE
+        return EXIT_DONE
     stop = stopped_by_signal()
     buckets = [Segments(settings)]
     if settings.backup.copy_bucket:
         buckets.append(Segments(of_second_bucket(settings)))
     speak(f"sending transactions to {' and '.join(found.bucket for found in buckets)}")
     log_shipping.ship_until_stopped(settings, buckets, speak, stop)
-    return DONE
+    return EXIT_DONE
 
 
 @command(Group.SYSTEMD, "zkboot ship")
@@ -135,14 +135,14 @@ def ship(options: Namespace) -> int:
     speak = speaker(options)
     if not settings.aws.log_group:
         speak("no logs are sent, because aws.log_group is not set")
-        return DONE
+        return EXIT_DONE
     stop = stopped_by_signal()
     instance = Imds(settings.aws.metadata_endpoint).instance_id()
     # The systemd unit has its own user and its own folder (StateDirectory=).
     place = f"{os.environ.get('STATE_DIRECTORY') or settings.node.state_dir}/shipped.json"
     speak(f"sending the journal to {settings.aws.log_group}, as {instance}/UNIT")
     Shipper(LogGroup(settings.aws, settings.aws.log_group), f"{instance}/", place, speak, stop.is_set).run()
-    return DONE
+    return EXIT_DONE
 
 
 @command(Group.SYSTEMD, "zkboot shutdown")
@@ -152,12 +152,12 @@ def shutdown(options: Namespace) -> int:
     If EC2 stops or terminates this instance, it stops the server first. With the last reports of a majority, zkboot can prove
     that nothing was lost. At any other time, also at a reboot, it does nothing.
     """
-    from zkboot.loop.shutdown import shut_down
+    from zkboot.loop.shutdown import shut_down_node
     from zkboot.zookeeper.data.snapshot_verifier import SealOnlyVerifier
     from zkboot.zookeeper.disk import NodeDisk
 
     settings = settings_of(options)
     speak = speaker(options)
-    with node_lock(settings.node.state_dir, 10.0, speak, NodeClock()):
-        speak(shut_down(world(settings)._replace(disk=NodeDisk(settings, SealOnlyVerifier)), settings))
-    return DONE
+    with hold_node_lock(settings.node.state_dir, 10.0, speak, NodeClock()):
+        speak(shut_down_node(world(settings)._replace(disk=NodeDisk(settings, SealOnlyVerifier)), settings))
+    return EXIT_DONE

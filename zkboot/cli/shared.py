@@ -14,16 +14,16 @@ from typing import TYPE_CHECKING, TypeVar
 from zkboot import files
 from zkboot.backup.store import ObjectStore
 from zkboot.cli.hints import place_of
-from zkboot.errors import Damaged, Ended, SettingsError, UsageError, ZkbootError, if_ended
+from zkboot.errors import DamagedData, EndedBySignal, SettingsError, UsageError, ZkbootError, remaining_work_on_signal
 from zkboot.host.clock import NodeClock
-from zkboot.loop import say
-from zkboot.loop.lock import node_lock
+from zkboot.loop import cycle_log
+from zkboot.loop.lock import hold_node_lock
 from zkboot.settings import aws_keys
 from zkboot.settings.keys import Settings
 from zkboot.settings.loading import DEFAULT_PATH, load_with_origins
 
 if TYPE_CHECKING:
-    from zkboot.loop.turn import Turn
+    from zkboot.loop.cycle import CycleResult
     from zkboot.stream.buckets import BackupBuckets
     from zkboot.world import World
 
@@ -38,7 +38,7 @@ def world(settings: Settings) -> "World":
     from zkboot.aws.s3 import S3Store
     from zkboot.restore.node_backups import NodeBackups
     from zkboot.tls.node import NodeTls
-    from zkboot.world import NO_NAMES, World
+    from zkboot.world import NO_DNS_RECORDS, World
     from zkboot.zookeeper.disk import NodeDisk
     from zkboot.zookeeper.process.join_diagnostics import NodeJoinDiagnostics
     from zkboot.zookeeper.server import NodeServer
@@ -57,14 +57,14 @@ def world(settings: Settings) -> "World":
         group=AutoScaling(settings, metadata),
         metadata=metadata,
         server=NodeServer(
-            settings, tls, lambda: store.secret(settings.aws.secret), lambda: store.former_secret(settings.aws.secret)
+            settings, tls, lambda: store.get_secret(settings.aws.secret), lambda: store.former_secret(settings.aws.secret)
         ),
         disk=NodeDisk(settings),
         clock=NodeClock(),
         backups=NodeBackups(places.buckets(settings, quick=True), settings, back_up),
         tls=tls,
-        names=Route53(settings) if settings.dns.name else NO_NAMES,
-        probes=NodeJoinDiagnostics(settings),
+        dns=Route53(settings) if settings.dns.name else NO_DNS_RECORDS,
+        diagnostics=NodeJoinDiagnostics(settings),
     )
 
 
@@ -88,7 +88,7 @@ def patience_of(settings: Settings) -> float:
 
 def loop(
     options: argparse.Namespace,
-    command: "Callable[[World, Settings, Callable[[Turn], None]], int]",
+    command: "Callable[[World, Settings, Callable[[CycleResult], None]], int]",
     patience: Callable[[Settings], float] = patience_of,
 ) -> int:
     """Hold the node's lock, run a command of the reconciliation loop, and log the message of each cycle."""
@@ -97,12 +97,12 @@ def loop(
     speak = speaker(options)
 
     quiet = getattr(options, "quiet", False)
-    last: Turn | None = None
+    last: CycleResult | None = None
     measured = clock.monotonic()
     sent_blocker = False
     show_progress(options)
 
-    def tell(turn: "Turn") -> None:
+    def tell(turn: "CycleResult") -> None:
         nonlocal quiet, last, measured, sent_blocker
         last = turn
         runs_longer()
@@ -115,9 +115,9 @@ def loop(
         quiet = quiet and turn.decision.action == "healthy" and not terminating and not turn.warns
         if quiet:
             return
-        speak(turn.sentence, row=turn.decision.row, action=str(turn.decision.action))
+        speak(turn.message, row=turn.decision.row, action=str(turn.decision.action))
 
-    with node_lock(settings.node.state_dir, patience(settings), speak, clock):
+    with hold_node_lock(settings.node.state_dir, patience(settings), speak, clock):
         if operator := getattr(options, "operator", None):  # a generation may have begun during the wait for the lock
             operator.expect_same_generation()
         here = world(settings)
@@ -152,22 +152,22 @@ def stopped_by_signal() -> Event:
 
 def _write_settings_error(here: "World", settings: Settings, error: SettingsError) -> None:
     """Publish in the metrics that the settings do not fit this node, as with too large a heap. `status --cluster` reads them."""
-    from zkboot.loop.blockers import note_identity
-    from zkboot.loop.memory import Notes
-    from zkboot.loop.turn import failed
+    from zkboot.loop.blockers import ensure_instance_identity_cached
+    from zkboot.loop.cycle import result_from_error
+    from zkboot.loop.node_state import NodeState
 
-    note_identity(here, Notes(here))
-    _write_figures(settings, failed(error)._replace(blocker=str(error)))
+    ensure_instance_identity_cached(here, NodeState(here))
+    _write_figures(settings, result_from_error(error)._replace(blocker=str(error)))
 
 
-def _write_figures(settings: Settings, turn: "Turn") -> None:
+def _write_figures(settings: Settings, turn: "CycleResult") -> None:
     from zkboot.model import Action, ReasonCode, Unknown
     from zkboot.monitoring import figures
 
     seen = turn.observation
     decision = turn.decision
     quorum = None if seen is None or isinstance(seen.quorum, Unknown) else seen.quorum is not None
-    reason = "" if decision.action is Action.HEALTHY else turn.sentence
+    reason = "" if decision.action is Action.HEALTHY else turn.message
     unknown = seen is not None and isinstance(seen.record, Unknown)
     verdict = figures.Verdict(decision.row, decision.action, quorum, decision.action is Action.HALT, reason, unknown)
     code = decision.code or (ReasonCode.BLOCKED if turn.blocker else ReasonCode.NONE)
@@ -179,7 +179,7 @@ def _write_figures(settings: Settings, turn: "Turn") -> None:
 def backup_lock(options: argparse.Namespace, settings: Settings) -> Iterator[None]:
     """Hold the lock for backups. This lock is not the node's lock, so recovery continues during a long backup."""
     show_progress(options)
-    with node_lock(f"{settings.node.state_dir}/backup", 0.0, speaker(options), NodeClock()):
+    with hold_node_lock(f"{settings.node.state_dir}/backup", 0.0, speaker(options), NodeClock()):
         yield
 
 
@@ -198,7 +198,7 @@ def settings_of(options: argparse.Namespace) -> Settings:
     if loaded.keys is None:
         aws_keys.forget(state_dir)
         return loaded.settings
-    with files.unknown_on_error():
+    with files.os_errors_as_unknown_fact():
         aws_keys.keep(state_dir, loaded.keys)
         print(f"zkboot: {aws_keys.warning(loaded.file, state_dir)}", file=sys.stderr)
     return loaded.settings
@@ -225,13 +225,13 @@ def print_as(options: argparse.Namespace, result: T, as_text: Callable[[T], str]
 
 
 def error_line(error: ZkbootError, as_json: bool) -> str:
-    return json.dumps(error.facts) if as_json else f"zkboot: {error}"
+    return json.dumps(error.json_fields) if as_json else f"zkboot: {error}"
 
 
-def speaker(options: argparse.Namespace) -> say.Say:
-    write = say.as_json if options.json else say.as_text
+def speaker(options: argparse.Namespace) -> cycle_log.DeduplicatingLogger:
+    write = cycle_log.format_json_line if options.json else cycle_log.format_text_line
     place = place_of(options)
-    return say.Say(sys.stdout, lambda now, sentence, facts: write(now, place.text(sentence), facts))
+    return cycle_log.DeduplicatingLogger(sys.stdout, lambda now, sentence, facts: write(now, place.text(sentence), facts))
 
 
 def confirm(options: argparse.Namespace, settings: Settings, effect: str, plan: str = "", last: int | None = None) -> None:
@@ -264,14 +264,14 @@ def ask(question: str) -> str:
         except EOFError:
             print(file=sys.stderr)
             return ""
-        except Ended:
+        except EndedBySignal:
             print(file=sys.stderr)
             raise
 
 
 def nothing_done() -> AbstractContextManager[None]:
     """Return a context for steps that change nothing. If a signal ends the command there, the error says "nothing was done"."""
-    return if_ended("nothing was done")
+    return remaining_work_on_signal("nothing was done")
 
 
 @contextmanager
@@ -279,5 +279,5 @@ def advice_on_damage(advice: str) -> Iterator[None]:
     """Add the command's own advice to the error about a damaged backup."""
     try:
         yield
-    except Damaged as damage:
-        raise Damaged(str(damage), advice) from damage
+    except DamagedData as damage:
+        raise DamagedData(str(damage), advice) from damage

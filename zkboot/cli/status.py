@@ -11,20 +11,20 @@ from zkboot import files, parallel
 from zkboot.backup import age_file
 from zkboot.backup.repository import BackupRepository
 from zkboot.backup.store import ObjectStore
-from zkboot.errors import DONE, HALTED, WAITING
+from zkboot.errors import EXIT_DONE, EXIT_HALTED, EXIT_WAITING
 from zkboot.host.clock import NodeClock
 from zkboot.loop import pause, quick_check
-from zkboot.loop.memory import Notes
+from zkboot.loop.cycle import CycleResult, plan_cycle
+from zkboot.loop.node_state import NodeState
 from zkboot.loop.pause import Pause
-from zkboot.loop.turn import Turn, plan
-from zkboot.loop.unknown_facts import learn
-from zkboot.loop.vitals import pulse_of
+from zkboot.loop.server_health import try_health_probe
+from zkboot.loop.unknown_facts import read_or_unknown
 from zkboot.model import ClusterRecord, Mode, ProbeResult, Quorum, Server, Unknown
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.terms import failure_tolerance
 from zkboot.settings.keys import Settings
 from zkboot.stream import upload_progress
-from zkboot.text import span
+from zkboot.text import format_duration
 from zkboot.tls import wish
 from zkboot.tls.problems import find_auth_problem
 from zkboot.tls.status import TlsStatus
@@ -67,14 +67,18 @@ class Stream(NamedTuple):
     gap: str | None  # why the stream does not go on from the newest backup; "" if it does, None if that is unknown
 
     def line(self) -> str:
-        sends = "sends nothing (only voters do)" if self.age is None else f"sent its last transactions {span(self.age)} ago"
+        sends = (
+            "sends nothing (only voters do)"
+            if self.age is None
+            else f"sent its last transactions {format_duration(self.age)} ago"
+        )
         return f"stream: this node {sends}{f'; {self.gap}: a new backup is due' if self.gap else ''}"
 
 
 class Status(NamedTuple):
     """Everything that `zkboot status` shows. `servers` has the statistics of each server by its id."""
 
-    turn: Turn
+    turn: CycleResult
     servers: Mapping[int, Figures] = {}
     tls: TlsStatus | None = None
     next: Next | None = None
@@ -96,10 +100,10 @@ class Status(NamedTuple):
     def verdict(self) -> int:
         """The exit code for the whole ensemble. It is 0 only if all members serve, and the group lacks no instance."""
         view = ClusterView(self.turn.observation) if self.turn.observation else None
-        if view and view.quorum and view.group and self.turn.exit_code != HALTED:
+        if view and view.quorum and view.group and self.turn.exit_code != EXIT_HALTED:
             wanted = max(len(view.quorum.configuration.servers), view.group.desired)
-            return DONE if len(view.quorum.serving) >= wanted else WAITING
-        return max(self.turn.exit_code, WAITING)
+            return EXIT_DONE if len(view.quorum.serving) >= wanted else EXIT_WAITING
+        return max(self.turn.exit_code, EXIT_WAITING)
 
     @property
     def refused_connections(self) -> dict[int, int]:
@@ -111,12 +115,12 @@ def gather(world: World, settings: Settings, store: ObjectStore) -> Status:
 
     Raises ZkbootError if the state of this node itself is unknown.
     """
-    turn = plan(world, settings)
+    turn = plan_cycle(world, settings)
     seen = turn.observation
     quorum = seen.quorum if seen else None
     servers = quorum.configuration.servers if isinstance(quorum, Quorum) else ()
     claims = seen.record.members if seen and isinstance(seen.record, ClusterRecord) else {}
-    with files.unknown_on_error():
+    with files.os_errors_as_unknown_fact():
         days = tls_files.days_until_expiry(settings.node.conf_dir, NodeClock().now())
         stream = streamed(settings)
         backup = age_file.read_newest_backup(settings.node.state_dir)
@@ -124,7 +128,7 @@ def gather(world: World, settings: Settings, store: ObjectStore) -> Status:
         auth_problem = find_auth_problem(settings)
     levels = {server.id: claims[server.id].tls for server in servers if server.id in claims}
     figures = ask(servers, settings.timing.ask_timeout)
-    pulses = parallel.read(lambda server: pulse_of(world, server.address), servers, len(servers))
+    pulses = parallel.map_in_threads(lambda server: try_health_probe(world, server.address), servers, len(servers))
     figures = {server.id: with_pulse(figures[server.id], pulse) for server, pulse in zip(servers, pulses, strict=True)}
     stalling = {server_id for server_id, own in figures.items() if own.stalls}
     if seen and isinstance(quorum, Quorum):  # only the leader's cycle probes the other servers
@@ -139,11 +143,11 @@ def gather(world: World, settings: Settings, store: ObjectStore) -> Status:
             wish.why_off(settings.zookeeper, levels.values()),
             auth_problem,
         ),
-        pause=learn(lambda: pause.read(world.store, settings.cluster)),
+        pause=read_or_unknown(lambda: pause.read_pause(world.store, settings.cluster)),
         next=coming(world, settings, store, seen.server.mode if seen else Mode.NONE),
         stream=stream,
         drill_failure=backup.drill if backup else None,
-        dns_failure=Notes(world).state.get("dns_failure"),
+        dns_failure=NodeState(world).fields.get("dns_failure"),
         silence_failure=unwatched,
     )
 
@@ -180,7 +184,7 @@ def ask(servers: Iterable[Server], timeout: float) -> dict[int, Figures]:
         connections, uptime = (four_letter_words.metric_value(values, name) for name in ("zk_num_alive_connections", "zk_uptime"))
         found[server_id] = Figures(
             version=values["zk_version"].partition("-")[0] if "zk_version" in values else None,
-            behind=peers[server_id].behind(leader) if leader else None,
+            behind=peers[server_id].transactions_behind(leader) if leader else None,
             connections=None if connections is None else max(int(connections) - 1, 0),  # minus the connection for `mntr`
             uptime=None if uptime is None else uptime / 1000,
             refused=int(four_letter_words.metric_value(values, four_letter_words.REJECTED_CONNECTIONS_METRIC) or 0),
@@ -199,7 +203,7 @@ def coming(world: World, settings: Settings, store: ObjectStore, mode: Mode) -> 
     backup: Due = None
     drill: Due = None
     if settings.backup.interval or settings.backup.drill_interval:
-        listed = learn(BackupRepository.from_settings(store, settings).list_backups)
+        listed = read_or_unknown(BackupRepository.from_settings(store, settings).list_backups)
         if isinstance(listed, Unknown):
             backup = drill = listed
         else:
@@ -208,8 +212,8 @@ def coming(world: World, settings: Settings, store: ObjectStore, mode: Mode) -> 
     return Next(
         backup=backup if settings.backup.interval else None,
         drill=drill if settings.backup.drill_interval else None,
-        audit=quick_check.until_audit(
-            Notes(world).state, world.clock.boot_id(), world.clock.monotonic(), settings.timing.audit_interval, mode
+        audit=quick_check.seconds_until_full_check(
+            NodeState(world).fields, world.clock.boot_id(), world.clock.monotonic(), settings.timing.audit_interval, mode
         ),
     )
 
@@ -219,4 +223,4 @@ def _when(due: Due) -> str:
         return f"unknown ({due.why})"
     if due is None:
         return "switched off"
-    return f"in {span(due)}" if due else "now"
+    return f"in {format_duration(due)}" if due else "now"

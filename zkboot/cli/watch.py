@@ -9,7 +9,7 @@ from shutil import get_terminal_size
 from typing import NoReturn
 
 from zkboot.cli.shared import error_line
-from zkboot.errors import USAGE, SettingsError, UnknownFact, ZkbootError
+from zkboot.errors import EXIT_USAGE, SettingsError, UnknownFact, ZkbootError
 
 TOP = "\x1b[H"
 END_OF_LINE = "\x1b[K"
@@ -29,7 +29,7 @@ def repeat(look: Callable[[], str], pause: float, as_json: bool) -> NoReturn:
         except SettingsError:
             raise
         except ZkbootError as error:
-            if error.exit_code == USAGE and isinstance(error, UnknownFact):  # asking again may cost an MFA code each time
+            if error.exit_code == EXIT_USAGE and isinstance(error, UnknownFact):  # asking again may cost an MFA code each time
                 raise
             text = error_line(error, as_json)
         if not as_json:

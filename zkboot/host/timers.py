@@ -93,10 +93,10 @@ def _set_interval(systemctl: str, seconds: float) -> None:
     wanted = INTERVAL.format(seconds=seconds) if seconds != USUAL else None
     with _told():
         if wanted is None:
-            files.remove(DROP_IN)
+            files.remove_if_exists(DROP_IN)
         elif files.read_text(DROP_IN) != wanted:
             os.makedirs(os.path.dirname(DROP_IN), exist_ok=True)
-            files.write(DROP_IN, wanted)
+            files.write_atomically(DROP_IN, wanted)
             os.chmod(DROP_IN, 0o644)  # it has no secrets, and systemd warns if others cannot read it
     # The reload is unconditional, because an earlier run may have written the drop-in and then failed.
     reloaded = _run(systemctl, "daemon-reload")
@@ -118,7 +118,7 @@ def _write_file(settings: Settings) -> None:
     with _told():
         os.makedirs(settings.node.state_dir, mode=0o700, exist_ok=True)
         every = {"schema": 1, "recover_interval": settings.timing.recover_interval}
-        files.write(os.path.join(settings.node.state_dir, "timers"), json.dumps(every))
+        files.write_atomically(os.path.join(settings.node.state_dir, "timers"), json.dumps(every))
 
 
 @contextmanager

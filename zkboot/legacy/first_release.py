@@ -3,22 +3,22 @@
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
-from zkboot.actions import old_reports
+from zkboot.actions import terminated_instances
 from zkboot.actions.context import ActionContext
 from zkboot.backup.catalogue import BackupEntry, Catalogue
 from zkboot.backup.manifest import Manifest
 from zkboot.backup.store import ObjectStore
 from zkboot.cli import output
 from zkboot.cli.status import Status
-from zkboot.errors import Ended
+from zkboot.errors import EndedBySignal
 from zkboot.legacy import backups, loop
 from zkboot.legacy.arguments import Function, extend_constructor, overloaded, renamed
-from zkboot.loop import rest as resting
-from zkboot.loop import turn as turning
-from zkboot.loop.memory import Notes
-from zkboot.loop.observe import observe
-from zkboot.loop.quick_check import Facts
-from zkboot.loop.turn import Say, Turn
+from zkboot.loop import backoff as resting
+from zkboot.loop import cycle as turning
+from zkboot.loop.cycle import CycleLogger, CycleResult
+from zkboot.loop.fact_gathering import observe_cluster
+from zkboot.loop.node_state import NodeState
+from zkboot.loop.quick_check import QuickCheckFacts
 from zkboot.model import Action, ClusterRecord, DiskState, Mode, Observation, Quorum
 from zkboot.monitoring.logs import batches
 from zkboot.operator import commands, member_stop, preconditions
@@ -32,7 +32,7 @@ from zkboot.world import World
 from zkboot.zookeeper.file_formats.transactions import CREATE, DELETE, TransactionEffect, TreeDigest, ZnodeChange
 from zkboot.zookeeper.file_formats.tree_summary import TreeSummary
 
-__all__ = ["ActionContext", "Ended", "Facts", "TransactionEffect", "Turn"]
+__all__ = ["ActionContext", "CycleResult", "EndedBySignal", "QuickCheckFacts", "TransactionEffect"]
 
 
 def _also(present: Function) -> Callable[[Function], Function]:
@@ -45,13 +45,13 @@ def _with_words(present: Function, parameter: str = "view") -> Function:
     return overloaded(present, renamed(present, **{parameter: "words"}))
 
 
-forget_the_gone = _with_words(old_reports.delete_old_reports)
+forget_the_gone = _with_words(terminated_instances.delete_old_reports)
 outlived = _with_words(reports.report_is_obsolete)
 own_archive = _with_words(preconditions.own_archive)
 failing = _with_words(table.first_failed_condition_of_row, "w")
 hook_to_keep = _with_words(loop.hook_to_keep)
 refreshed = _with_words(reports.next_report_state)
-settle_light = _with_words(turning.allow_quick_checks)
+settle_light = _with_words(turning.enable_quick_checks)
 bytes_of = overloaded(sizing.bytes_of, renamed(sizing.bytes_of, size="heap"))
 
 
@@ -86,12 +86,12 @@ def remember(settings: Settings, listed: Catalogue | None) -> None:
 
 
 @_also(commands.carry_out)
-def carry_out(world: World, settings: Settings, say: Say, record: ClusterRecord) -> None:
-    commands.carry_out(world, settings, say, record, observe(world, settings, Notes(world)).observation)
+def carry_out(world: World, settings: Settings, say: CycleLogger, record: ClusterRecord) -> None:
+    commands.carry_out(world, settings, say, record, observe_cluster(world, settings, NodeState(world)).observation)
 
 
 @_also(member_stop.follow)
-def follow(world: World, settings: Settings, say: Say, record: ClusterRecord) -> Turn:
+def follow(world: World, settings: Settings, say: CycleLogger, record: ClusterRecord) -> CycleResult:
     return member_stop.follow(world, settings, say, record, None)
 
 
@@ -102,16 +102,16 @@ def event(time: int, message: str, now: int) -> batches.Event | None:
 
 @_also(loop.mended)
 def mended(world: World, seen: Observation) -> bool:
-    return seen.disk.state is DiskState.DAMAGED and not seen.server.running and world.disk.mend()
+    return seen.disk.state is DiskState.DAMAGED and not seen.server.running and world.disk.repair_torn_logs()
 
 
 @_also(output.status)
-def status(turn: Turn) -> str:
+def status(turn: CycleResult) -> str:
     return output.status(Status(turn))
 
 
 @_also(output.status_json)
-def status_json(turn: Turn) -> str:
+def status_json(turn: CycleResult) -> str:
     return output.status_json(Status(turn))
 
 
@@ -125,20 +125,22 @@ def of_extra(extra: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
     return problems.of_extra(extra, Settings("default", Aws("default")))
 
 
-@_also(resting.glance)
+@_also(resting.summarize_server_states)
 def glance(world: World, addresses: frozenset[str], seen: Observation) -> dict[str, tuple[Mode, int] | None]:
-    is_proved, answers = isinstance(seen.quorum, Quorum), world.server.ask(addresses)
+    is_proved, answers = isinstance(seen.quorum, Quorum), world.server.query_stats(addresses)
     return {address: (peer.mode, 0 if is_proved else peer.zxid) if peer else None for address, peer in answers.items()}
 
 
-@_also(resting.rest)
-def rest(world: World, settings: Settings, latest: Turn) -> None:
-    resting.rest(world, settings, latest, times=4)  # from the fourth repetition on, the pause is a whole `timing.turn_pause`
+@_also(resting.sleep_between_cycles)
+def rest(world: World, settings: Settings, latest: CycleResult) -> None:
+    resting.sleep_between_cycles(
+        world, settings, latest, repeat_count=4
+    )  # from the fourth repetition on, the pause is a whole `timing.turn_pause`
 
 
-@_also(resting.watch_addresses)
+@_also(resting.addresses_to_poll)
 def watch_addresses(seen: Observation) -> frozenset[str]:
-    return resting.watch_addresses(seen, Action.WAIT)
+    return resting.addresses_to_poll(seen, Action.WAIT)
 
 
 def _effect(cls: type, paths: tuple[tuple[str, bool], ...], digest: TreeDigest | None) -> TransactionEffect:
@@ -147,6 +149,6 @@ def _effect(cls: type, paths: tuple[tuple[str, bool], ...], digest: TreeDigest |
 
 extend_constructor(ActionContext, renamed(ActionContext, view="words"))
 extend_constructor(TransactionEffect, _effect)
-extend_constructor(Ended, renamed(Ended, left="stands"))
-extend_constructor(Facts, renamed(Facts, terminating="taken"))
-extend_constructor(Turn, renamed(Turn, nothing_done="beaten"))
+extend_constructor(EndedBySignal, renamed(EndedBySignal, left="stands"))
+extend_constructor(QuickCheckFacts, renamed(QuickCheckFacts, terminating="taken"))
+extend_constructor(CycleResult, renamed(CycleResult, nothing_done="beaten"))

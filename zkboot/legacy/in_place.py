@@ -6,7 +6,7 @@ from importlib import import_module
 from typing import Any
 
 from zkboot import CHANGED_IN_PLACE
-from zkboot.actions import writing
+from zkboot.actions import state_writes
 from zkboot.actions.context import ActionContext
 from zkboot.backup.manifest import TarballFile
 from zkboot.backup.tarball import WrittenTarball
@@ -19,7 +19,7 @@ from zkboot.zookeeper.protocol.client_session import Session
 
 
 def _own_claim(a: ActionContext) -> Claim:
-    return writing.own_claim(a, a.view.record.members if a.view.record else {})
+    return state_writes.build_own_claim(a, a.view.record.members if a.view.record else {})
 
 
 def _written(
@@ -40,8 +40,8 @@ def _session(self: Session, client: Any, address: str, port: int, deadline: floa
 
 _OLDER_VARIANTS: Mapping[str, Function] = {
     "own_claim": _own_claim,
-    "put_report": renamed(writing.put_report, view="words"),
-    "report_membership": renamed(writing.report_membership, view="words"),
+    "put_report": renamed(state_writes.write_own_report, view="words"),
+    "report_membership": renamed(state_writes.report_membership_if_changed, view="words"),
     "Written": _written,
     "Decision": renamed(Decision, conditions="noted"),
     "Disk": ignoring(Disk, "restored"),

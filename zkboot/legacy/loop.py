@@ -4,9 +4,9 @@ from argparse import ArgumentError, ArgumentParser
 from collections import namedtuple
 
 from zkboot.loop import pause
-from zkboot.loop.memory import Notes
-from zkboot.loop.observe import Seen
-from zkboot.loop.turn import prepare
+from zkboot.loop.cycle import write_state_before_action
+from zkboot.loop.fact_gathering import ObservedState
+from zkboot.loop.node_state import NodeState
 from zkboot.model import Action, Decision, Observation
 from zkboot.policy import common_rules, member, plan_cycle
 from zkboot.policy.cluster_view import ClusterView
@@ -28,32 +28,34 @@ def understood(argv: list[str]) -> Command | None:
     return Command(given.config, dict(given.set), "--json" in argv, "--quiet" in argv) if rest == ["recover"] else None
 
 
-def holding(world: World, cluster: str, notes: Notes, seen: Observation, action: Action) -> pause.Pause | None:
+def holding(world: World, cluster: str, notes: NodeState, seen: Observation, action: Action) -> pause.Pause | None:
     return (
-        pause.current(world, cluster, notes)
+        pause.read_pause_or_cached(world, cluster, notes)
         if common_rules.wait_if_paused(ClusterView(seen), Decision(0, action, "")).pausable
         else None
     )
 
 
-def mended(world: World, settings: Settings, notes: Notes, seen: Observation) -> bool:
+def mended(world: World, settings: Settings, notes: NodeState, seen: Observation) -> bool:
     return (
-        plan_cycle(seen).action is Action.REPAIR_LOG and not pause.current(world, settings.cluster, notes) and world.disk.mend()
+        plan_cycle(seen).action is Action.REPAIR_LOG
+        and not pause.read_pause_or_cached(world, settings.cluster, notes)
+        and world.disk.repair_torn_logs()
     )
 
 
-def mark_over(world: World, found: Seen) -> Seen:
+def mark_over(world: World, found: ObservedState) -> ObservedState:
     if not plan_cycle(seen := found.observation).marks_disk_replaced:
         return found
-    world.disk.mark_over()
+    world.disk.mark_generation_replaced()
     return found._replace(observation=seen._replace(disk=seen.disk._replace(over=True)))
 
 
-def register(world: World, settings: Settings, notes: Notes, found: Seen) -> Seen:
-    return prepare(world, settings, notes, found, plan_cycle(found.observation))
+def register(world: World, settings: Settings, notes: NodeState, found: ObservedState) -> ObservedState:
+    return write_state_before_action(world, settings, notes, found, plan_cycle(found.observation))
 
 
-def why_not_started(settings: Settings, notes: Notes, seen: Observation) -> str:
+def why_not_started(settings: Settings, notes: NodeState, seen: Observation) -> str:
     return common_rules.back_off_in_crash_loop(ClusterView(seen), Decision(0, Action.START, "")).reason
 
 
@@ -69,7 +71,7 @@ class Leaving:
     """Instance metadata that says that this instance is terminating, for `zkboot leave`."""
 
     def __init__(self, world: World) -> None:
-        self.me = world.metadata.me
+        self.get_instance_identity = world.metadata.get_instance_identity
 
-    def terminating(self) -> bool:
+    def is_terminating(self) -> bool:
         return True

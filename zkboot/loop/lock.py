@@ -12,84 +12,84 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 
 from zkboot import files
-from zkboot.errors import WAITING, ZkbootError
+from zkboot.errors import EXIT_WAITING, ZkbootError
 from zkboot.node_protocols import Clock
 
-PAUSE = 0.2
+RETRY_INTERVAL_SECONDS = 0.2
 
 
-class Busy(ZkbootError):
+class NodeLockBusy(ZkbootError):
     """Another zkboot holds the node's lock."""
 
-    exit_code = WAITING
+    exit_code = EXIT_WAITING
 
 
 @contextmanager
-def node_lock(state_dir: str, patience: float, say: Callable[[str], None], clock: Clock) -> Iterator[None]:
+def hold_node_lock(state_dir: str, timeout_seconds: float, log: Callable[[str], None], clock: Clock) -> Iterator[None]:
     """Hold the node lock, after waiting at most `timeout_seconds` for it.
 
     Raises NodeLockBusy, which names the holder, after the timeout, and ZkbootError if the lock file cannot be opened.
     """
-    lock = _open(os.path.join(state_dir, "lock"))
+    descriptor = _open_lock_file(os.path.join(state_dir, "lock"))
     try:
-        if not _taken(lock):
-            _wait(lock, os.path.join(state_dir, "next"), patience, say, clock)
+        if not _try_lock(descriptor):
+            _wait_for_lock(descriptor, os.path.join(state_dir, "next"), timeout_seconds, log, clock)
         with suppress(OSError):  # on a full disk, the only loss is that other processes cannot name the holder
-            os.ftruncate(lock, 0)
-            os.pwrite(lock, f"{os.getpid()}\n".encode(), 0)
+            os.ftruncate(descriptor, 0)
+            os.pwrite(descriptor, f"{os.getpid()}\n".encode(), 0)
         yield
     finally:
-        os.close(lock)
+        os.close(descriptor)
 
 
-def wanted(state_dir: str) -> bool:
+def is_lock_awaited(state_dir: str) -> bool:
     """Whether another zkboot waits for the lock."""
     with suppress(OSError):
-        return files.is_locked(_or_folder(os.path.join(state_dir, "next")))
+        return files.is_locked(_file_or_parent_folder(os.path.join(state_dir, "next")))
     return False
 
 
-def _wait(lock: int, path: str, patience: float, say: Callable[[str], None], clock: Clock) -> None:
-    deadline = clock.monotonic() + patience
-    place = _open(path)
+def _wait_for_lock(descriptor: int, waiter_path: str, timeout_seconds: float, log: Callable[[str], None], clock: Clock) -> None:
+    deadline = clock.monotonic() + timeout_seconds
+    waiter_descriptor = _open_lock_file(waiter_path)
     try:
-        while not _taken(lock):
-            sentence = f"another zkboot (pid {_holder(lock) or 'unknown'}) is running on this node"
+        while not _try_lock(descriptor):
+            message = f"another zkboot (pid {_read_holder_pid(descriptor) or 'unknown'}) is running on this node"
             if clock.monotonic() >= deadline:
-                raise Busy(f"{sentence}; nothing was done")
-            _taken(place)  # if another command holds `next`, that is enough
-            say(f"waiting: {sentence}")
-            clock.sleep(PAUSE)
+                raise NodeLockBusy(f"{message}; nothing was done")
+            _try_lock(waiter_descriptor)  # if another command holds `next`, that is enough
+            log(f"waiting: {message}")
+            clock.sleep(RETRY_INTERVAL_SECONDS)
     finally:
-        os.close(place)
+        os.close(waiter_descriptor)
 
 
-def _open(path: str) -> int:
+def _open_lock_file(path: str) -> int:
     try:
         os.makedirs(os.path.dirname(path), mode=0o700, exist_ok=True)
         return os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
     except OSError as error:
         if error.errno == errno.EROFS:  # cycles must go on, to ask for a replacement; `flock` needs no write access
             with suppress(OSError):
-                return os.open(_or_folder(path), os.O_RDONLY | os.O_CLOEXEC)
+                return os.open(_file_or_parent_folder(path), os.O_RDONLY | os.O_CLOEXEC)
         advice = "run zkboot as root, and put node.state_dir on a writable disk"
         raise ZkbootError(f"{path}: the node's lock cannot be opened: {error.strerror}", advice) from error
 
 
-def _or_folder(path: str) -> str:
+def _file_or_parent_folder(path: str) -> str:
     """Return the path if it exists, else its folder. On a read-only disk, the folder is locked instead of a missing file."""
     return path if os.path.exists(path) else os.path.dirname(path)
 
 
-def _holder(lock: int) -> str:
+def _read_holder_pid(descriptor: int) -> str:
     with suppress(OSError):
-        return os.pread(lock, 20, 0).decode().strip()
+        return os.pread(descriptor, 20, 0).decode().strip()
     return ""
 
 
-def _taken(lock: int) -> bool:
+def _try_lock(descriptor: int) -> bool:
     try:
-        fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError:
         return False
     return True

@@ -18,11 +18,11 @@ from zkboot import files
 from zkboot.aws.imds import Imds
 from zkboot.errors import ZkbootError
 from zkboot.host.clock import NodeClock
-from zkboot.loop.lock import Busy, node_lock
-from zkboot.loop.memory import Noted, last_pulse
+from zkboot.loop.lock import NodeLockBusy, hold_node_lock
+from zkboot.loop.node_state import NodeStateFields, last_health_probe
 from zkboot.model import SERVING_MODES, Configuration, Mode, ProbeResult, Role
 from zkboot.monitoring import figures
-from zkboot.node_protocols import Peer
+from zkboot.node_protocols import ServerStats
 from zkboot.settings import sizing
 from zkboot.settings.keys import Settings
 from zkboot.settings.loading import load
@@ -34,48 +34,48 @@ from zkboot.zookeeper.data import node_state_file, startup_digest_check
 from zkboot.zookeeper.data.snapshot_verifier import SnapshotVerifier
 from zkboot.zookeeper.protocol import four_letter_words, health_probe, tcp_timeouts
 
-TIMER = ["recover", "--quiet"]
-OTHERS_AUDIT = 6  # the other members run a full check this many times less often than the leader
-ELECTION = 0.6  # the voters usually elect a leader in less time, and then there is nothing to repair
-ASK_AGAIN = 0.05
+TIMER_ARGV = ["recover", "--quiet"]
+NON_LEADER_FULL_CHECK_FACTOR = 6  # the other members run a full check this many times less often than the leader
+ELECTION_WAIT_SECONDS = 0.6  # the voters usually elect a leader in less time, and then there is nothing to repair
+POLL_INTERVAL_SECONDS = 0.05
 
 
-class Facts(NamedTuple):
+class QuickCheckFacts(NamedTuple):
     """The facts of a quick check. `uptime` and `full_check_interval` are in seconds."""
 
     terminating: bool
-    state: Noted
-    generation: Mapping[str, Any]
+    node_state: NodeStateFields
+    generation_file: Mapping[str, Any]
     configuration: Configuration | None  # the committed configuration beside zoo.cfg
-    answer: Peer | None  # the answer of this node's server
+    server_stats: ServerStats | None  # the answer of this node's server
     boot_id: str
     uptime: float
-    audit_interval: float
-    stored: bool = True
-    certificate_days: float | None = None  # of this node's certificate or the CAs; None without TLS
-    mismatch: int = 0  # see `Disk`
+    full_check_interval: float
+    has_snapshot_and_log: bool = True
+    days_until_renewal: float | None = None  # of this node's certificate or the CAs; None without TLS
+    digest_mismatch: int = 0  # see `Disk`
     secret_failure: str = ""  # why this member could not use a secret when it last tried
 
 
-def ends_here(argv: list[str]) -> bool:
+def is_timer_run_on_healthy_node(argv: list[str]) -> bool:
     """Whether this is the timer's command line, and the node is healthy. The command line is then not even parsed."""
     try:
-        return argv == TIMER and bool(healthy(load(None, {})))
+        return argv == TIMER_ARGV and bool(run_quick_check(load(None, {})))
     except ZkbootError:
         return False  # the command meets the same error and reports it
 
 
-def healthy(settings: Settings) -> str:
+def run_quick_check(settings: Settings) -> str:
     """Write the metrics and return the message of a healthy node, or return "" if a full check is needed."""
     try:
         # The purge runs here because a full disk must be purged even if no cycle gets as far as its housekeeping.
         with suppress(OSError):
             if purged := purge_if_disk_is_filling(settings):
                 print(purged, file=sys.stderr)
-        facts = _gather(settings)
+        facts = _gather_facts(settings)
         with suppress(ZkbootError):  # the next full check reports the error
             tcp_timeouts.apply_to_quorum_connections(settings)
-        if doubt(facts) or facts.answer is None or not _writes_come_back(settings, facts):
+        if why_full_check_needed(facts) or facts.server_stats is None or not _probe_health_and_save(settings, facts):
             return ""
         figures.write(settings, figures.HEALTHY)
         with suppress(OSError):
@@ -84,18 +84,18 @@ def healthy(settings: Settings) -> str:
             )
     except Exception:
         return ""  # the full check meets the same error and reports it
-    return f"healthy: server {facts.state['server_id']} serves as {facts.answer.mode} in generation {facts.state['created']}"
+    return f"healthy: server {facts.node_state['server_id']} serves as {facts.server_stats.mode} in generation {facts.node_state['created']}"
 
 
-def doubt(facts: Facts) -> str:
+def why_full_check_needed(facts: QuickCheckFacts) -> str:
     """Return why a full check is needed, or "" if the node is healthy."""
-    state = facts.state
-    answer = facts.answer
+    state = facts.node_state
+    stats = facts.server_stats
     if facts.terminating:
         return "Auto Scaling is terminating this instance"
-    if answer is None or answer.mode not in SERVING_MODES:
+    if stats is None or stats.mode not in SERVING_MODES:
         return "the server does not serve"
-    if state.get("created") is None or state["created"] != facts.generation.get("generation"):
+    if state.get("created") is None or state["created"] != facts.generation_file.get("generation"):
         return "the disk's generation was not seen created"
     if state.get("let_in") is not True:
         return "the launch hook is not known to be done"
@@ -103,116 +103,131 @@ def doubt(facts: Facts) -> str:
         return "the last full turn found more to do"
     if state.get("restart_due"):
         return "a rolling restart is due"
-    if not facts.stored and answer.has_written:
+    if not facts.has_snapshot_and_log and stats.has_transaction_in_epoch:
         return "the disk has no snapshot or no transaction log"
-    if facts.mismatch:
+    if facts.digest_mismatch:
         return "the tree that the server has loaded does not match its digests"
-    if is_late(facts.certificate_days):
+    if is_late(facts.days_until_renewal):
         return "a certificate was not renewed in time"
     if facts.secret_failure:
         return "a secret could not be used"
-    return _not_member(facts, answer.mode) or _not_in_step(answer, facts.configuration) or _unaudited(facts, answer.mode)
+    return (
+        _why_membership_in_doubt(facts, stats.mode)
+        or _describe_unsynced_members(stats, facts.configuration)
+        or _why_periodic_full_check_due(facts, stats.mode)
+    )
 
 
-def _not_member(facts: Facts, mode: Mode) -> str:
+def _why_membership_in_doubt(facts: QuickCheckFacts, mode: Mode) -> str:
     """Return why this node may not be a member, or "".
 
     A server that was removed from the configuration still says `follower`, so the configuration is checked.
     """
     configuration = facts.configuration
-    state = facts.state
-    own = configuration.find_server(state.get("server_id", 0)) if configuration else None
-    if configuration is None or own is None or own.address != state.get("address") or own.id != facts.generation.get("server_id"):
+    state = facts.node_state
+    own_server = configuration.find_server(state.get("server_id", 0)) if configuration else None
+    if (
+        configuration is None
+        or own_server is None
+        or own_server.address != state.get("address")
+        or own_server.id != facts.generation_file.get("server_id")
+    ):
         return "the configuration does not name this node"
     if configuration.version != state.get("version"):
         # An operator's command writes the configuration again, so that the members read the record.
         return "the configuration has changed since the last full turn"
-    if (own.role is Role.OBSERVER) != (mode is Mode.OBSERVER):
-        return f"the configuration has this node as {own.role}, the server says {mode}"
+    if (own_server.role is Role.OBSERVER) != (mode is Mode.OBSERVER):
+        return f"the configuration has this node as {own_server.role}, the server says {mode}"
     return ""
 
 
-def _not_in_step(answer: Peer, configuration: Configuration | None) -> str:
+def _describe_unsynced_members(stats: ServerStats, configuration: Configuration | None) -> str:
     """Describe how many members are synced if some are not, else return "". Only the leader knows these numbers."""
-    if answer.mode is Mode.LEADER and answer.synced_followers + 1 != answer.quorum_size:
-        return f"{answer.synced_followers + 1} of {answer.quorum_size} voters are in step"
-    if configuration and answer.synced_observers is not None and answer.synced_observers < len(configuration.observers):
-        return f"{answer.synced_observers} of {len(configuration.observers)} observers are in step"
+    if stats.mode is Mode.LEADER and stats.synced_followers + 1 != stats.quorum_size:
+        return f"{stats.synced_followers + 1} of {stats.quorum_size} voters are in step"
+    if configuration and stats.synced_observers is not None and stats.synced_observers < len(configuration.observers):
+        return f"{stats.synced_observers} of {len(configuration.observers)} observers are in step"
     return ""
 
 
-def _unaudited(facts: Facts, mode: Mode) -> str:
+def _why_periodic_full_check_due(facts: QuickCheckFacts, mode: Mode) -> str:
     """Return a reason if the periodic full check is due, else "".
 
     The leader checks the ensemble. The other members check only their own disk, and less often.
     """
-    due = until_audit(facts.state, facts.boot_id, facts.uptime, facts.audit_interval, mode) == 0
+    due = seconds_until_full_check(facts.node_state, facts.boot_id, facts.uptime, facts.full_check_interval, mode) == 0
     return "a full check is due" if due else ""
 
 
-def until_audit(state: Noted, boot_id: str, uptime: float, audit_interval: float, mode: Mode) -> float:
+def seconds_until_full_check(
+    state: NodeStateFields, boot_id: str, uptime: float, full_check_interval: float, mode: Mode
+) -> float:
     """Return the seconds until the periodic full check is due, or 0 if it is due now. `mode` is that of this node's server."""
-    interval = audit_interval * (1 if mode is Mode.LEADER else OTHERS_AUDIT)
-    audited = state.get("audited") if state.get("boot") == boot_id else None
-    if audited is None or uptime < audited:
+    interval = full_check_interval * (1 if mode is Mode.LEADER else NON_LEADER_FULL_CHECK_FACTOR)
+    last_full_check = state.get("audited") if state.get("boot") == boot_id else None
+    if last_full_check is None or uptime < last_full_check:
         return 0.0
-    return max(audited + interval - uptime, 0.0)
+    return max(last_full_check + interval - uptime, 0.0)
 
 
-def _gather(settings: Settings) -> Facts:
+def _gather_facts(settings: Settings) -> QuickCheckFacts:
     """Gather the facts, cheapest first. A fact that cannot be read may raise any exception."""
     node = settings.node
-    state = cast(Noted, node_state_file.read_node_state(node))
+    state = cast(NodeStateFields, node_state_file.read_node_state(node))
     server = (state["address"], settings.zookeeper.client_port)
     clock = NodeClock()
-    return Facts(
-        state=state,
-        generation=_read_json(f"{node.data_dir}/zkboot.json"),
+    return QuickCheckFacts(
+        node_state=state,
+        generation_file=_read_generation_file(f"{node.data_dir}/zkboot.json"),
         configuration=dynamic_config.read_committed(node.conf_dir),
-        answer=_settled(lambda: four_letter_words.query_server_stats([server], settings.timing.ask_timeout)[server]),
-        terminating=Imds(settings.aws.metadata_endpoint).terminating(),
+        server_stats=_query_stats_after_election(
+            lambda: four_letter_words.query_server_stats([server], settings.timing.ask_timeout)[server]
+        ),
+        terminating=Imds(settings.aws.metadata_endpoint).is_terminating(),
         boot_id=clock.boot_id(),
         uptime=clock.monotonic(),
-        audit_interval=settings.timing.audit_interval,
-        stored=any(name.startswith("snapshot.") for name in files.listing(f"{node.data_dir}/version-2"))
-        and any(name.startswith("log.") for name in files.listing(f"{node.log_dir}/version-2")),
-        certificate_days=tls_files.days_until_expiry(node.conf_dir, clock.now()),
-        mismatch=startup_digest_check.find_mismatch_zxid(node.data_dir, node.log_dir),
+        full_check_interval=settings.timing.audit_interval,
+        has_snapshot_and_log=any(name.startswith("snapshot.") for name in files.list_folder(f"{node.data_dir}/version-2"))
+        and any(name.startswith("log.") for name in files.list_folder(f"{node.log_dir}/version-2")),
+        days_until_renewal=tls_files.days_until_expiry(node.conf_dir, clock.now()),
+        digest_mismatch=startup_digest_check.find_mismatch_zxid(node.data_dir, node.log_dir),
         secret_failure=read_secret_failure(settings),
     )
 
 
-def pulses(facts: Facts, take: Callable[[str], ProbeResult | None]) -> Noted:
+def run_health_probes(facts: QuickCheckFacts, probe: Callable[[str], ProbeResult | None]) -> NodeStateFields:
     """Probe this node's server, and return the fields to store in the node state. The leader also probes the other members."""
-    address = facts.state["address"]
-    own = take(address)
-    if own is None or facts.configuration is None:
+    address = facts.node_state["address"]
+    own_probe = probe(address)
+    if own_probe is None or facts.configuration is None:
         return {}  # the server refuses this client, and a full check would learn no more
-    members = facts.configuration.servers if own.mode is Mode.LEADER else ()
-    others = (take(member.address) for member in members if member.address != address)
-    ailing = own.diagnose(last_pulse(facts.state)) or any(other and other.diagnose(None) for other in others)
-    return {"pulse": own._asdict(), "healthy": False} if ailing else {"pulse": own._asdict()}
+    members = facts.configuration.servers if own_probe.mode is Mode.LEADER else ()
+    other_probes = (probe(member.address) for member in members if member.address != address)
+    has_symptom = own_probe.diagnose(last_health_probe(facts.node_state)) or any(
+        other and other.diagnose(None) for other in other_probes
+    )
+    return {"pulse": own_probe._asdict(), "healthy": False} if has_symptom else {"pulse": own_probe._asdict()}
 
 
-def _writes_come_back(settings: Settings, facts: Facts) -> bool:
+def _probe_health_and_save(settings: Settings, facts: QuickCheckFacts) -> bool:
     """Run the health probes, save their result if the node lock is free, and return whether no server has a symptom."""
-    if found := pulses(facts, lambda address: health_probe.probe_member(settings, address)):
-        with suppress(Busy, OSError), node_lock(settings.node.state_dir, 0.0, print, NodeClock()):
-            node_state_file.write_node_state(settings.node, node_state_file.read_node_state(settings.node) | found)
-    return found.get("healthy", True)
+    if updates := run_health_probes(facts, lambda address: health_probe.probe_member(settings, address)):
+        with suppress(NodeLockBusy, OSError), hold_node_lock(settings.node.state_dir, 0.0, print, NodeClock()):
+            node_state_file.write_node_state(settings.node, node_state_file.read_node_state(settings.node) | updates)
+    return updates.get("healthy", True)
 
 
-def _settled(ask: Callable[[], Peer | None]) -> Peer | None:
+def _query_stats_after_election(query: Callable[[], ServerStats | None]) -> ServerStats | None:
     """Return the server's answer. While the server looks for a leader, it is polled until the election should be over."""
-    end = time.monotonic() + ELECTION
-    answer = ask()
-    while answer is not None and answer.mode is Mode.NONE and time.monotonic() < end:
-        time.sleep(ASK_AGAIN)
-        answer = ask()
-    return answer
+    deadline = time.monotonic() + ELECTION_WAIT_SECONDS
+    stats = query()
+    while stats is not None and stats.mode is Mode.NONE and time.monotonic() < deadline:
+        time.sleep(POLL_INTERVAL_SECONDS)
+        stats = query()
+    return stats
 
 
-def _read_json(path: str) -> dict[str, Any]:
+def _read_generation_file(path: str) -> dict[str, Any]:
     with open(path, encoding="utf-8") as file:
         content = json.load(file)
     if not isinstance(content, dict) or content.get("schema", 1) != 1:

@@ -1,6 +1,6 @@
 """This module finds the serving quorum: which addresses to query, which leader belongs to this cluster, and its members."""
 
-from zkboot.loop.unknown_facts import learn
+from zkboot.loop.unknown_facts import read_or_unknown
 from zkboot.model import (
     SERVING_MODES,
     ClusterIdentity,
@@ -14,36 +14,44 @@ from zkboot.model import (
     Quorum,
     Unknown,
 )
-from zkboot.node_protocols import Peer
+from zkboot.node_protocols import ServerStats
 from zkboot.policy.terms import majority_of
 from zkboot.policy.trust import leader_has_outdated_configuration, leader_is_of_our_generation
 from zkboot.world import World
 from zkboot.zookeeper.config.zoo_cfg import FOUR_LETTER_WHITELIST_LINE
 
 
-def candidates(me: LocalNode, disk: Disk, record: ClusterRecord | None | Unknown, group: Group | Unknown) -> frozenset[str]:
+def candidate_addresses(
+    me: LocalNode, disk: Disk, record: ClusterRecord | None | Unknown, group: Group | Unknown
+) -> frozenset[str]:
     """Return every address at which a member may answer."""
-    found = {me.address}
+    addresses = {me.address}
     if isinstance(record, ClusterRecord):
-        found |= {c.address for c in record.members.values()}
+        addresses |= {claim.address for claim in record.members.values()}
     if isinstance(group, Group):
-        found |= {i.address for i in group.instances.values() if i.lifecycle and i.state == "running" and i.address}
+        addresses |= {
+            instance.address
+            for instance in group.instances.values()
+            if instance.lifecycle and instance.state == "running" and instance.address
+        }
     if disk.data:
         for configuration in (disk.data.committed, disk.data.pending):
             if configuration:
-                found |= {s.address for s in configuration.servers}
-    return frozenset(found)
+                addresses |= {server.address for server in configuration.servers}
+    return frozenset(addresses)
 
 
-def of_terminated(me: LocalNode, record: ClusterRecord | None | Unknown, group: Group | Unknown) -> frozenset[str]:
+def addresses_of_terminated_members(
+    me: LocalNode, record: ClusterRecord | None | Unknown, group: Group | Unknown
+) -> frozenset[str]:
     """Return the addresses that only terminated members have. AWS may give such an address to a new instance later."""
     if not isinstance(record, ClusterRecord) or isinstance(group, Unknown):
         return frozenset()
-    ended = {i.id for i in group.instances.values() if i.state == "terminated"}
+    terminated_ids = {instance.id for instance in group.instances.values() if instance.state == "terminated"}
     claims = record.members.values()
-    used = {me.address, *(c.address for c in claims if c.instance_id not in ended)}
-    used |= {i.address for i in group.instances.values() if i.id not in ended}
-    return frozenset(c.address for c in claims) - used
+    used_addresses = {me.address, *(claim.address for claim in claims if claim.instance_id not in terminated_ids)}
+    used_addresses |= {instance.address for instance in group.instances.values() if instance.id not in terminated_ids}
+    return frozenset(claim.address for claim in claims) - used_addresses
 
 
 def find_quorum(
@@ -51,66 +59,76 @@ def find_quorum(
     me: LocalNode,
     disk: Disk,
     record: ClusterRecord | None | Unknown,
-    peers: dict[str, Peer | None],
-    stalled: str = "",
+    server_stats: dict[str, ServerStats | None],
+    stalled_address: str = "",
 ) -> tuple[Quorum | None | Unknown, ForeignLeader | None]:
     """Find the quorum of this cluster and generation, and a leader of another cluster that lists this node's server as a member.
 
     A leader at `stalled_address` commits nothing, so no time is spent on reading its configuration.
     """
     leaders = {
-        a: p
-        for a, p in peers.items()
-        if p is not None and p.mode is Mode.LEADER and 1 + p.synced_followers >= majority_of(p.quorum_size)
+        address: stats
+        for address, stats in server_stats.items()
+        if stats is not None and stats.mode is Mode.LEADER and 1 + stats.synced_followers >= majority_of(stats.quorum_size)
     }
-    expected = ClusterIdentity(record.cluster_id, record.generation) if isinstance(record, ClusterRecord) else disk.identity
-    found: Quorum | None | Unknown = None
+    expected_identity = (
+        ClusterIdentity(record.cluster_id, record.generation) if isinstance(record, ClusterRecord) else disk.identity
+    )
+    quorum: Quorum | None | Unknown = None
     foreign = None
     for address, leader in leaders.items():
-        if leader.late:
-            found = found or Unknown(f"the leader at {address} answers `mntr` too late: raise timing.ask_timeout if this lasts")
+        if leader.mntr_timed_out:
+            quorum = quorum or Unknown(f"the leader at {address} answers `mntr` too late: raise timing.ask_timeout if this lasts")
             continue
         if not leader.quorum_size:
-            found = found or Unknown(
+            quorum = quorum or Unknown(
                 f"the leader at {address} refuses `mntr`: write {FOUR_LETTER_WHITELIST_LINE} into its zoo.cfg, restart it"
             )
             continue
-        if address == stalled:
-            found = found or Unknown(f"the leader at {address} commits nothing")
+        if address == stalled_address:
+            quorum = quorum or Unknown(f"the leader at {address} commits nothing")
             continue
-        view = learn(lambda at=address: world.server.view(at))  # type: ignore[misc]
-        if isinstance(view, Unknown):
-            found = found or Unknown(f"the leader at {address} answers, but its configuration could not be read: {view.why}")
+        leader_state = read_or_unknown(lambda at=address: world.server.read_configuration_and_identity(at))  # type: ignore[misc]
+        if isinstance(leader_state, Unknown):
+            quorum = quorum or Unknown(
+                f"the leader at {address} answers, but its configuration could not be read: {leader_state.why}"
+            )
             continue
         if leader_is_of_our_generation(
-            view.identity, expected, is_own_server=address == me.address and disk.identity == expected
+            leader_state.identity, expected_identity, is_own_server=address == me.address and disk.identity == expected_identity
         ):
-            if leader_has_outdated_configuration(disk, expected, view.configuration, leader.epoch):
+            if leader_has_outdated_configuration(disk, expected_identity, leader_state.configuration, leader.epoch):
                 continue
-            if not isinstance(found, Quorum) or view.configuration.version > found.configuration.version:
-                more = frozenset(s.address for s in view.configuration.servers) - peers.keys()
-                everyone = {**peers, **(world.server.ask(more) if more else {})}
-                found = assemble(address, everyone, view.configuration, view.identity == expected)
-        elif view.identity is not None and expected is not None and view.identity.cluster_id != expected.cluster_id:
-            own = view.configuration.find_server(disk.server_id) if disk.server_id is not None else None
-            if own is not None and own.address == me.address:
-                foreign = ForeignLeader(address, view.identity.cluster_id)
-    return found, foreign
+            if not isinstance(quorum, Quorum) or leader_state.configuration.version > quorum.configuration.version:
+                unqueried = frozenset(server.address for server in leader_state.configuration.servers) - server_stats.keys()
+                all_stats = {**server_stats, **(world.server.query_stats(unqueried) if unqueried else {})}
+                quorum = build_quorum(address, all_stats, leader_state.configuration, leader_state.identity == expected_identity)
+        elif (
+            leader_state.identity is not None
+            and expected_identity is not None
+            and leader_state.identity.cluster_id != expected_identity.cluster_id
+        ):
+            own_server = leader_state.configuration.find_server(disk.server_id) if disk.server_id is not None else None
+            if own_server is not None and own_server.address == me.address:
+                foreign = ForeignLeader(address, leader_state.identity.cluster_id)
+    return quorum, foreign
 
 
-def assemble(leader: str, peers: dict[str, Peer | None], configuration: Configuration, proved: bool) -> Quorum | None:
+def build_quorum(
+    leader_address: str, server_stats: dict[str, ServerStats | None], configuration: Configuration, proved: bool
+) -> Quorum | None:
     """Build the `Quorum` from the servers' answers. Return None if the leader is not in its own configuration."""
-    serving = {a for a, p in peers.items() if p is not None and p.mode in SERVING_MODES}
-    leading = next((s.id for s in configuration.servers if s.address == leader), None)
-    leads = peers.get(leader)
-    if leading is None or leads is None:
+    serving_addresses = {address for address, stats in server_stats.items() if stats is not None and stats.mode in SERVING_MODES}
+    leader_id = next((server.id for server in configuration.servers if server.address == leader_address), None)
+    leader_stats = server_stats.get(leader_address)
+    if leader_id is None or leader_stats is None:
         return None  # a leader that is not in its own configuration is leaving
     return Quorum(
-        leader=leading,
-        epoch=leads.epoch,
+        leader=leader_id,
+        epoch=leader_stats.epoch,
         configuration=configuration,
-        serving=frozenset(s.id for s in configuration.servers if s.address in serving),
-        synced=frozenset(serving - {leader}),
+        serving=frozenset(server.id for server in configuration.servers if server.address in serving_addresses),
+        synced=frozenset(serving_addresses - {leader_address}),
         proved=proved,
-        znodes=leads.znodes,
+        znodes=leader_stats.znode_count,
     )

@@ -11,9 +11,9 @@ from zkboot.model import (
 T = TypeVar("T")
 
 
-def learn(ask: Callable[[], T]) -> T | Unknown:
+def read_or_unknown(read: Callable[[], T]) -> T | Unknown:
     """Return the result of `read`. If it raises UnknownFact, return an `Unknown` with the reason."""
     try:
-        return ask()
-    except UnknownFact as e:
-        return Unknown(str(e))
+        return read()
+    except UnknownFact as error:
+        return Unknown(str(error))

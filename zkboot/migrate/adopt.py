@@ -5,16 +5,16 @@ The command stops no other member and writes no intent into the cluster record.
 
 import uuid
 
-from zkboot.actions.promises import withdraw
-from zkboot.actions.seeding import put_secrets
+from zkboot.actions.promises import withdraw_promise
+from zkboot.actions.seeding import ensure_cluster_id_and_password
 from zkboot.errors import Halted
 from zkboot.host.logs import where_to_look
-from zkboot.loop.memory import Notes
-from zkboot.loop.observe import Seen, observe
-from zkboot.loop.repeat import bootstrap
-from zkboot.loop.turn import Say
+from zkboot.loop.cycle import CycleLogger
+from zkboot.loop.cycle_commands import bootstrap_node
+from zkboot.loop.fact_gathering import ObservedState, observe_cluster
+from zkboot.loop.node_state import NodeState
 from zkboot.model import Claim, ClusterIdentity, ClusterRecord, ClusterScope, Disk, DiskState, GenerationState, LocalNode, Mode
-from zkboot.node_protocols import View
+from zkboot.node_protocols import ConfigurationAndIdentity
 from zkboot.operator.member_wakeup import context_for_command
 from zkboot.operator.preconditions import Refused, known_record, may_serve
 from zkboot.policy.cluster_view import ClusterView
@@ -26,71 +26,79 @@ from zkboot.world import World
 from zkboot.zookeeper.config.zoo_cfg import compute_super_digest
 
 
-def adopt_live_member(world: World, settings: Settings, log: Say, member_address: str) -> int:
+def adopt_live_member(world: World, settings: Settings, log: CycleLogger, member_address: str) -> int:
     """Take over this member of an ensemble that was built without zkboot, with its data and id, and start its server.
 
     The operator goes from member to member and stops one server while the others serve. The first member writes the cluster
     record. The first member whose server serves writes the identity znode into the ensemble.
     """
-    me = world.metadata.me()
-    disk = world.disk.read()
-    stored = records.read(world.store, settings.cluster)
+    me = world.metadata.get_instance_identity()
+    disk = world.disk.inspect()
+    stored = records.read_record(world.store, settings.cluster)
     existing_record = stored[0] if stored else None
     if existing_record is None or disk.identity != ClusterIdentity(existing_record.cluster_id, existing_record.generation):
         record = adopt_data_and_server_id(world, settings, me, disk, existing_record, member_address)
-    elif is_record_for_this_member(existing_record, me, disk.server_id) and world.server.view(member_address).identity is None:
+    elif (
+        is_record_for_this_member(existing_record, me, disk.server_id)
+        and world.server.read_configuration_and_identity(member_address).identity is None
+    ):
         record = existing_record  # an earlier run was interrupted before it wrote the identity znode
     else:
-        return bootstrap(world, settings, log)
+        return bootstrap_node(world, settings, log)
     withdraw_empty_disk_promise(world, settings)
-    secret = world.store.secret(settings.aws.secret)
+    secret = world.store.get_secret(settings.aws.secret)
     assert secret is not None
-    if not world.server.process().running:
+    if not world.server.inspect_process().running:
         with step("configure"):
-            world.disk.prepare_start(compute_super_digest(secret), False)
+            world.disk.write_server_config(compute_super_digest(secret), False)
         with step("start"):
             world.server.start()
     wait_until_serving(world, settings)
     with step("prove"):
-        world.server.prove(me.address, secret, ClusterIdentity(record.cluster_id, record.generation))
-    return bootstrap(world, settings, log)
+        world.server.write_identity_znode(me.address, secret, ClusterIdentity(record.cluster_id, record.generation))
+    return bootstrap_node(world, settings, log)
 
 
 def withdraw_empty_disk_promise(world: World, settings: Settings) -> None:
     """Withdraw the promise that this disk is empty. The node made it before its server was set up, and the server now starts."""
-    observed = observe(world, settings, Notes(world))
+    observed = observe_cluster(world, settings, NodeState(world))
     if ClusterView(observed.observation).promised_to_stay_stopped:
-        withdraw(context_for_command(world, settings, observed))
+        withdraw_promise(context_for_command(world, settings, observed))
 
 
 def adopt_data_and_server_id(
     world: World, settings: Settings, me: LocalNode, disk: Disk, existing_record: ClusterRecord | None, member_address: str
 ) -> ClusterRecord:
     """Take over this node's data and id. The first member also writes the cluster record. Raises Refused before any change."""
-    if world.server.process().running:
+    if world.server.inspect_process().running:
         raise Refused("this node's server runs: stop it first (the others keep running), then run this command again")
     view, server_id = _require_adoptable_member(world, settings, me, disk, existing_record, member_address)
     record = existing_record if existing_record is not None else create_adoption_record(world, settings, me, view, disk)
-    put_secrets(world, settings, record)
+    ensure_cluster_id_and_password(world, settings, record)
     if server_id_of(me.instance_id, record) is None:
         claim_existing_server_id(world, settings, me, server_id)
     with step("take in"):
-        world.disk.adopt(ClusterIdentity(record.cluster_id, record.generation), server_id, view.configuration)
+        world.disk.adopt_data(ClusterIdentity(record.cluster_id, record.generation), server_id, view.configuration)
     return record
 
 
 def dry_run_adoption(world: World, settings: Settings, member_address: str) -> None:
     """Raise what `adopt_live_member` would raise before its first change. Nothing is written."""
-    stored = records.read(world.store, settings.cluster)
-    world.store.secret(settings.aws.secret)
+    stored = records.read_record(world.store, settings.cluster)
+    world.store.get_secret(settings.aws.secret)
     _require_adoptable_member(
-        world, settings, world.metadata.me(), world.disk.read(), stored[0] if stored else None, member_address
+        world,
+        settings,
+        world.metadata.get_instance_identity(),
+        world.disk.inspect(),
+        stored[0] if stored else None,
+        member_address,
     )
 
 
 def _require_adoptable_member(
     world: World, settings: Settings, me: LocalNode, disk: Disk, record: ClusterRecord | None, member_address: str
-) -> tuple[View, int]:
+) -> tuple[ConfigurationAndIdentity, int]:
     """Return the ensemble's view, and this node's server id in it.
 
     Raises Refused if the disk, the Auto Scaling group or the cluster record does not fit the ensemble.
@@ -99,11 +107,11 @@ def _require_adoptable_member(
         raise Refused(
             f"{settings.node.data_dir} has no data to adopt ({disk.why or disk.state}); set node.data_dir to its dataDir"
         )
-    view = world.server.view(member_address)
+    view = world.server.read_configuration_and_identity(member_address)
     own_server = next((s for s in view.configuration.servers if s.address == me.address), None)
     if own_server is None:
         raise Refused(f"the ensemble at {member_address} has no server at {me.address}: this node is not one of its members")
-    group = world.group.describe(frozenset({me.instance_id}))
+    group = world.group.describe_group(frozenset({me.instance_id}))
     voters = len(view.configuration.voters)
     if group.desired < voters:
         # The leader would turn the voters beyond the desired capacity into observers, and the next stop could end the quorum.
@@ -148,9 +156,11 @@ def is_record_for_this_member(record: ClusterRecord, me: LocalNode, server_id: i
     )
 
 
-def create_adoption_record(world: World, settings: Settings, me: LocalNode, view: View, disk: Disk) -> ClusterRecord:
+def create_adoption_record(
+    world: World, settings: Settings, me: LocalNode, view: ConfigurationAndIdentity, disk: Disk
+) -> ClusterRecord:
     """Write the first cluster record of an ensemble that was built without zkboot."""
-    group = world.group.describe(frozenset({me.instance_id}))
+    group = world.group.describe_group(frozenset({me.instance_id}))
     live_instances = {i.address: i for i in group.instances.values() if i.address and i.state in ("pending", "running")}
     record = ClusterRecord(
         revision=0,
@@ -164,14 +174,16 @@ def create_adoption_record(world: World, settings: Settings, me: LocalNode, view
         created=(1,),
         zk_epoch=max(disk.data.current_epoch, disk.data.accepted_epoch) if disk.data else 0,
         members={
-            s.id: Claim(live_instances[s.address].id, s.address, live_instances[s.address].zone, group.date, world.tls.level())
+            s.id: Claim(
+                live_instances[s.address].id, s.address, live_instances[s.address].zone, group.date, world.tls.current_stage()
+            )
             for s in view.configuration.servers
             if s.address in live_instances
         },
         source=SOURCE_ADOPTED,
     )
     with step("adopt"):
-        return records.create(world.store, settings.cluster, record)[0]
+        return records.create_record(world.store, settings.cluster, record)[0]
 
 
 def claim_existing_server_id(world: World, settings: Settings, me: LocalNode, server_id: int) -> None:
@@ -179,18 +191,24 @@ def claim_existing_server_id(world: World, settings: Settings, me: LocalNode, se
 
     Raises Stale if another node wrote the record meanwhile. The operator must then run the command again.
     """
-    stored = records.read(world.store, settings.cluster)
+    stored = records.read_record(world.store, settings.cluster)
     if stored is None:
         raise Refused("the cluster's record has disappeared; run the command again")
     record, etag = stored
-    claim = Claim(me.instance_id, me.address, me.zone, world.group.describe(frozenset({me.instance_id})).date, world.tls.level())
+    claim = Claim(
+        me.instance_id,
+        me.address,
+        me.zone,
+        world.group.describe_group(frozenset({me.instance_id})).date,
+        world.tls.current_stage(),
+    )
     with step("claim adopted"):
-        records.replace(world.store, settings.cluster, record._replace(members={**record.members, server_id: claim}), etag)
+        records.replace_record(world.store, settings.cluster, record._replace(members={**record.members, server_id: claim}), etag)
 
 
 def wait_until_serving(world: World, settings: Settings) -> None:
     deadline = world.clock.monotonic() + settings.timing.start_limit
-    while world.server.process().mode is Mode.NONE:
+    while world.server.inspect_process().mode is Mode.NONE:
         if world.clock.monotonic() >= deadline:
             raise Halted(
                 f"the server was started with the ensemble's configuration, but it does not serve: {where_to_look(settings)}"
@@ -198,7 +216,7 @@ def wait_until_serving(world: World, settings: Settings) -> None:
         world.clock.sleep(settings.timing.turn_pause / 10)
 
 
-def adopt_sole_survivor(world: World, settings: Settings, observed: Seen) -> str:
+def adopt_sole_survivor(world: World, settings: Settings, observed: ObservedState) -> str:
     """Adopt this disk's data if all other members of a partly adopted ensemble are gone."""
     observation = observed.observation
     record = known_record(observed)
@@ -211,7 +229,7 @@ def adopt_sole_survivor(world: World, settings: Settings, observed: Seen) -> str
     if server_id_of(observation.me.instance_id, record) is None:
         claim_existing_server_id(world, settings, observation.me, observation.disk.myid)
     with step("take in"):
-        world.disk.adopt(
+        world.disk.adopt_data(
             ClusterIdentity(record.cluster_id, record.generation), observation.disk.myid, view.newest_committed_configuration
         )
     return f"this disk's data belongs to cluster {settings.cluster} from now on; recovery continues from it"
@@ -219,7 +237,7 @@ def adopt_sole_survivor(world: World, settings: Settings, observed: Seen) -> str
 
 def move_cluster_to_this_group(world: World, settings: Settings) -> str:
     """Move the cluster record to this node's Auto Scaling group, after the cluster's former group was replaced."""
-    observed = observe(world, settings, Notes(world))
+    observed = observe_cluster(world, settings, NodeState(world))
     record = known_record(observed)
     me = observed.observation.me
     if record.scope == me.scope and ClusterView(observed.observation).is_unadopted_voter:
@@ -246,7 +264,7 @@ def move_cluster_to_this_group(world: World, settings: Settings) -> str:
             "command again, and continue with `zkboot restore`"
         )
     with step("follow group"):
-        records.replace(world.store, settings.cluster, record._replace(scope=me.scope), observed.etag)
+        records.replace_record(world.store, settings.cluster, record._replace(scope=me.scope), observed.record_etag)
     move = describe_group_move(record.scope, me.scope)
     return f"cluster {settings.cluster} has moved {move}; instances of the new group join from now on"
 
@@ -261,7 +279,7 @@ def describe_group_move(before: ClusterScope, after: ClusterScope) -> str:
 def find_live_members_outside_group(world: World, record: ClusterRecord, me: LocalNode) -> dict[str, str]:
     """Return the EC2 state of each member that is not terminated and not in this node's group, as far as EC2 knows it here."""
     claimed = frozenset(claim.instance_id for claim in record.members.values())
-    instances = world.group.describe(claimed | {me.instance_id}).instances
+    instances = world.group.describe_group(claimed | {me.instance_id}).instances
     return {
         i: instances[i].state
         for i in claimed & instances.keys()

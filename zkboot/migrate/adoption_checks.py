@@ -46,7 +46,7 @@ def require_adoptable(
     members = ensemble_requests.read_configuration_and_identity(
         member_address, settings.zookeeper.client_port, settings.timing.client_timeout, tls
     ).configuration
-    with files.unknown_on_error():
+    with files.os_errors_as_unknown_fact():
         comparison = _check_local_server(settings, fetch_live_conf(settings, member_address), is_explicit, None)
         obstacles = [*_find_second_server_obstacles(settings, members), *comparison.obstacles]
     obstacles += [*find_membership_obstacles(settings, members), *find_peer_obstacles(settings, members, tls)]

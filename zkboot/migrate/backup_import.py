@@ -34,7 +34,7 @@ def import_as_backup(
 
     Raises Damaged, NoRoom, UnknownFact, ZkbootError.
     """
-    me = world.metadata.me()
+    me = world.metadata.get_instance_identity()
     started_at = time.monotonic()
     with lease.hold_lease(world.store, settings.cluster, me.instance_id) as (held_lease, _):
         if held_lease.last_upload_key:
@@ -76,6 +76,6 @@ def _choose_foreign_identity(world: World, settings: Settings, identity: Cluster
 
     Data of this cluster itself gets a new identity too: the data may be old, and must not count as this cluster's newest backup.
     """
-    stored = records.read(world.store, settings.cluster)
-    own_cluster_id = stored[0].cluster_id if stored else world.store.secret(settings.aws.witness)
+    stored = records.read_record(world.store, settings.cluster)
+    own_cluster_id = stored[0].cluster_id if stored else world.store.get_secret(settings.aws.witness)
     return identity if identity is not None and identity.cluster_id != own_cluster_id else ClusterIdentity(uuid.uuid4().hex, 1)

@@ -10,9 +10,9 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 
 from zkboot import files
-from zkboot.errors import Damaged
+from zkboot.errors import DamagedData
 from zkboot.migrate.import_files import ImportFolders, list_data_file_names
-from zkboot.text import instant
+from zkboot.text import format_time
 from zkboot.zookeeper.data.folder_contents import CURRENT_EPOCH_FILE
 from zkboot.zookeeper.file_formats import data_files, txnlog, znode_tree
 from zkboot.zookeeper.file_formats.transactions import SET_DATA, ZnodeChange, decode_effect, decode_header
@@ -36,7 +36,7 @@ def require_logs_from_first_zxid(folders: ImportFolders) -> None:
     """
     first_zxid = _list_files_by_zxid(folders.log_dir, data_files.LOG_PREFIX)[0].zxid
     if first_zxid not in INITIAL_ZXIDS:
-        raise Damaged(
+        raise DamagedData(
             f"there is no snapshot, and the logs begin with transaction 0x{first_zxid:x}: all earlier data is missing",
             "put the newest snapshot.* file of a server's dataDir beside the logs",
         )
@@ -89,7 +89,7 @@ def _require_consistent_znode_versions(
             counter = 1 if change.is_create else 0  # a create raises the parent's count of children, a setData the version
             is_consistent = znode_counts is not None and (not is_counted or change.version <= znode_counts[counter] + 1)
             if not is_consistent and record.zxid >= since_zxid and not path.startswith("/zookeeper/"):
-                raise Damaged(
+                raise DamagedData(
                     f"a log is missing: transaction {_format_zxid_and_time(record)} needs earlier changes of {path or '/'!r}"
                 )
             if znode_counts is not None and is_counted:
@@ -103,7 +103,7 @@ def check_for_missing_newest_data(folders: ImportFolders, last_zxid: int) -> Ite
     snapshot = _list_files_by_zxid(folders.snapshot_dir, data_files.SNAPSHOT_PREFIX)[-1]
     logs = _list_files_by_zxid(folders.log_dir, data_files.LOG_PREFIX)
     if snapshot.zxid > last_zxid:
-        raise Damaged(f"{snapshot.path} is incomplete, and the logs end before it: the newest data is missing")
+        raise DamagedData(f"{snapshot.path} is incomplete, and the logs end before it: the newest data is missing")
     if folders.is_zkboot_export:
         return
     if not logs:
@@ -111,14 +111,14 @@ def check_for_missing_newest_data(folders: ImportFolders, last_zxid: int) -> Ite
         return
     log = logs[-1]
     if log.zxid > last_zxid + 1 and log.zxid & 0xFFFFFFFF != 1:
-        raise Damaged(f"{log.path} is empty, and the log before it is missing")
+        raise DamagedData(f"{log.path} is empty, and the log before it is missing")
     record = _read_last_record(log.path)
     if record is None:
         yield f"{os.path.basename(log.path)} has no transaction: its copy may have been cut short"
     elif record.end_offset == os.path.getsize(log.path):
         yield f"{os.path.basename(log.path)} lacks the zeros that end a server's log: its copy may have been cut short"
     elif _is_truncated_mid_record(log.path, record.end_offset):
-        raise Damaged(
+        raise DamagedData(
             f"{log.path} is cut short in the middle of a transaction",
             f"copy it again. If the original ends there too, drop that transaction in the copy: truncate -s {record.end_offset} FILE",
         )
@@ -154,7 +154,7 @@ def _iter_transactions(logs: Sequence[str], after_zxid: int) -> Iterator[tuple[d
 
 def _read_last_record(log_path: str) -> data_files.LogEntry | None:
     last_record = None
-    with suppress(Damaged):
+    with suppress(DamagedData):
         for record in txnlog.read_log(log_path, data_files.MAX_LENGTH_BYTES):
             last_record = record
     return last_record
@@ -172,4 +172,4 @@ def _parent_path(change: ZnodeChange) -> str:
 
 
 def _format_zxid_and_time(record: data_files.LogEntry) -> str:
-    return f"0x{record.zxid:x} of {instant(decode_header(record).time_ms / 1000)}"
+    return f"0x{record.zxid:x} of {format_time(decode_header(record).time_ms / 1000)}"

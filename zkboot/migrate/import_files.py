@@ -20,12 +20,12 @@ from zkboot import files
 from zkboot.aws.session import asking, clients, get_object
 from zkboot.backup import progress
 from zkboot.backup.manifest import PIECE_BYTES, is_data_file_path
-from zkboot.errors import Damaged, Denied, NoRoom, UsageError, ZkbootError
+from zkboot.errors import AccessDenied, DamagedData, NotEnoughDiskSpace, UsageError, ZkbootError
 from zkboot.restore import datadir_export
 from zkboot.restore.seed_files import DISK_HEADROOM_BYTES
 from zkboot.settings.forms import BUCKET
 from zkboot.settings.keys import Settings
-from zkboot.text import mib
+from zkboot.text import format_size
 from zkboot.zookeeper.data.folder_contents import CURRENT_EPOCH_FILE
 from zkboot.zookeeper.file_formats import data_files, snappy, snapshot_parser, znode_tree
 
@@ -113,9 +113,9 @@ def download_from_s3(settings: Settings, url: str, folder: str) -> str:
                 target = _ExtractionFolder(url, folder, answer["Body"], advance)
                 target.require_space(answer["ContentLength"])
                 target.write_file(name, answer["Body"])
-    except Denied as error:
+    except AccessDenied as error:
         readable_prefix = f"s3://{settings.backup.bucket}/{settings.backup.prefix}import/"
-        raise Denied(f"this node's role may not read {url}", f"copy the object to {readable_prefix}") from error
+        raise AccessDenied(f"this node's role may not read {url}", f"copy the object to {readable_prefix}") from error
     return f"{folder}/{name}"
 
 
@@ -146,14 +146,14 @@ def list_data_file_names(folder: str, kind: str) -> list[str]:
     """Return the names of the snapshots or logs in a folder, without files such as `snapshot.5.tmp`."""
     return [
         name
-        for name in files.listing(folder)
+        for name in files.list_folder(folder)
         if is_data_file_path(f"version-2/{name}") and data_files.zxid_from_file_name(name, kind) >= 0
     ]
 
 
 def _extract_exhibitor_logs(source: str, folder: str) -> str:
     """Extract Exhibitor's logs from `source` into `folder`, if there are any. Return the folder that then has the logs."""
-    exhibitor_logs = [name for name in files.listing(source) if name.startswith(EXHIBITOR_LOG_PREFIX)]
+    exhibitor_logs = [name for name in files.list_folder(source) if name.startswith(EXHIBITOR_LOG_PREFIX)]
     for name in exhibitor_logs:
         _extract_file(f"{source}/{name}", folder)
     return folder if exhibitor_logs else source
@@ -249,7 +249,7 @@ class _SizeLimitedReader:
 
     def read(self, size: int) -> bytes:
         if size > MAX_TAR_HEADER_BYTES:
-            raise Damaged(f"{self._path}: not a valid tar archive: one of its headers has {size} bytes")
+            raise DamagedData(f"{self._path}: not a valid tar archive: one of its headers has {size} bytes")
         return self._stream.read(size)
 
 
@@ -265,10 +265,10 @@ class _ExtractionFolder:
 
     def require_space(self, size: int) -> None:
         """Raise NoRoom if a file of `size` bytes does not fit."""
-        free = files.room(self._folder)
+        free = files.free_bytes(self._folder)
         if free < size + DISK_HEADROOM_BYTES:
-            raise NoRoom(
-                f"{self._source_path} needs more room than {self._folder} has ({mib(free)} free): nothing was done. Add"
+            raise NotEnoughDiskSpace(
+                f"{self._source_path} needs more room than {self._folder} has ({format_size(free)} free): nothing was done. Add"
                 " --set node.state_dir=... with a folder on a larger disk"
             )
 
@@ -282,7 +282,7 @@ class _ExtractionFolder:
         path = f"{self._folder}/{name}"
         if files.exists(path):
             raise ZkbootError(f"{name} is there twice: nothing was done. Name the files of one server, from one backup of it")
-        with os.fdopen(files.create(path), "wb") as file:
+        with os.fdopen(files.create_private_file(path), "wb") as file:
             while piece := content.read(PIECE_BYTES):
                 self.require_space(len(piece))
                 file.write(piece)
@@ -297,4 +297,4 @@ def _translate_extraction_errors(path: str) -> Iterator[None]:
     try:
         yield
     except (tarfile.TarError, EOFError, gzip.BadGzipFile, zlib.error) as error:
-        raise Damaged(f"{path} is no whole archive, snapshot or transaction log: {error}", "copy it again") from error
+        raise DamagedData(f"{path} is no whole archive, snapshot or transaction log: {error}", "copy it again") from error

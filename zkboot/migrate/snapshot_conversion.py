@@ -16,7 +16,7 @@ from zkboot.backup.file_selection import BackupFileSet, DataFolders, open_consis
 from zkboot.backup.manifest import PIECE_BYTES
 from zkboot.backup.sequence_verifier import max_loadable_record_bytes
 from zkboot.backup.verify import LogCallback
-from zkboot.errors import Damaged, NoRoom, UnknownFact, ZkbootError
+from zkboot.errors import DamagedData, NotEnoughDiskSpace, UnknownFact, ZkbootError
 from zkboot.migrate import gap_detection, import_files, required_settings
 from zkboot.migrate.import_files import ImportFolders
 from zkboot.model import ClusterIdentity
@@ -24,7 +24,7 @@ from zkboot.restore import drill, scratch_server
 from zkboot.settings import sizing
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
-from zkboot.text import mib
+from zkboot.text import format_size
 from zkboot.zookeeper.data import startup_digest_check
 from zkboot.zookeeper.data.folder_contents import CURRENT_EPOCH_FILE
 from zkboot.zookeeper.file_formats import data_files, tree_summary, txnlog, znode_tree
@@ -55,7 +55,7 @@ def convert_to_snapshot(settings: Settings, request: ImportRequest, log: LogCall
     """
     with (
         scratch_server.clean_up_before_and_after(scratch_server.ScratchServer(settings, sizing.SMALLEST_HEAP)) as workspace,
-        files.unknown_on_error(),
+        files.os_errors_as_unknown_fact(),
     ):
         path = (
             import_files.download_from_s3(settings, request.path, f"{workspace.folder}/s3")
@@ -66,12 +66,12 @@ def convert_to_snapshot(settings: Settings, request: ImportRequest, log: LogCall
         last_transaction = gap_detection.describe_last_transaction(folders)
         try:
             new_snapshot, warnings = _rewrite_and_verify_snapshot(settings, request.path, folders, workspace, log)
-        except Damaged as error:  # the operator knows the archive, and not the folder into which it was extracted
+        except DamagedData as error:  # the operator knows the archive, and not the folder into which it was extracted
             problem = error.problem.replace(f"{workspace.folder}/given/", f"{request.path}: ")
             advice = error.next_step or "try the files of another server of that ensemble"
             if request.log_dir is None and os.path.isdir(path) and not error.next_step:
                 advice += f". {gap_detection.DATA_LOG_DIR_HINT}"
-            raise Damaged(f"{problem}; {last_transaction}. Nothing was done", advice) from None
+            raise DamagedData(f"{problem}; {last_transaction}. Nothing was done", advice) from None
         log(f"{request.path} {'may be incomplete' if warnings else 'shows no sign of a missing file'}; {last_transaction}")
         requirements = required_settings.find_data_requirements(_iter_znodes(new_snapshot), settings)
         for warning in (*warnings, *requirements.warnings):
@@ -98,7 +98,7 @@ def _rewrite_and_verify_snapshot(
         log(f"{path} has no snapshot, but its logs begin with the first transaction")
     try:
         server, copies, warnings = _copy_to_scratch_server(settings, path, folders)
-    except Damaged:
+    except DamagedData:
         repaired = _repair_torn_logs(folders, f"{workspace.folder}/mended", max_loadable_record_bytes(settings))
         if repaired is None:
             raise
@@ -112,7 +112,7 @@ def _rewrite_and_verify_snapshot(
     if expected_tree.digest is None or actual_tree.digest is None:
         warnings += gap_detection.check_gaps_between_epochs(copies[0], copies[1:])
     if difference := drill.describe_tree_difference(expected_tree, actual_tree):
-        raise Damaged(f"a file of {path} is missing or wrong: {difference}")
+        raise DamagedData(f"a file of {path} is missing or wrong: {difference}")
     return new_snapshot, warnings
 
 
@@ -135,7 +135,7 @@ def _copy_to_scratch_server(
         with progress.show_progress_bar(f"copying {os.path.basename(path)}", size) as advance:
             for part in file_set.files:
                 copies.append(f"{server.data_dir}/{part.path}")
-                with os.fdopen(files.create(copies[-1]), "wb") as file:
+                with os.fdopen(files.create_private_file(copies[-1]), "wb") as file:
                     while piece := os.pread(part.descriptor, min(PIECE_BYTES, part.size - file.tell()), file.tell()):
                         file.write(piece)
                         advance(len(piece))
@@ -198,18 +198,18 @@ def _repair_torn_logs(folders: ImportFolders, folder: str, max_record_bytes: int
 
 def _require_disk_and_memory(folder: str, size: int, heap: int) -> None:
     """Raise NoRoom if the disk, or UnknownFact if the memory, is too small to load files of `size` bytes."""
-    free = files.room(folder)
+    free = files.free_bytes(folder)
     needed_disk = 2 * size + scratch_server.DISK_HEADROOM_BYTES
     if free < needed_disk:
-        raise NoRoom(
-            f"loading the files needs {mib(needed_disk)} of disk, {folder} has {mib(free)} free: nothing was done. Add"
+        raise NotEnoughDiskSpace(
+            f"loading the files needs {format_size(needed_disk)} of disk, {folder} has {format_size(free)} free: nothing was done. Add"
             " --set node.state_dir=... with a folder on a larger disk"
         )
     available = sizing.available_memory()
     needed_memory = heap + scratch_server.JVM_OVERHEAD_BYTES
     if available < needed_memory:
         raise UnknownFact(
-            f"loading the files needs {mib(needed_memory)} of memory, {mib(available)} are available: nothing was done",
+            f"loading the files needs {format_size(needed_memory)} of memory, {format_size(available)} are available: nothing was done",
             "try another node",
         )
 
@@ -240,5 +240,7 @@ def _create_empty_snapshot_dir(folders: ImportFolders, server: scratch_server.Sc
     server.stop()
     folder = f"{server.folder}/empty"
     os.rename(f"{server.data_dir}/version-2", folder)
-    files.write(f"{folder}/{CURRENT_EPOCH_FILE}", files.read_text(f"{folders.snapshot_dir}/{CURRENT_EPOCH_FILE}") or "")
+    files.write_atomically(
+        f"{folder}/{CURRENT_EPOCH_FILE}", files.read_text(f"{folders.snapshot_dir}/{CURRENT_EPOCH_FILE}") or ""
+    )
     return folder

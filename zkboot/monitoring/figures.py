@@ -88,7 +88,7 @@ def write(settings: Settings, verdict: Verdict) -> None:
     told = metrics.document(settings.cluster, instance, clock.NodeClock().now(), values, more)
     if settings.zookeeper.metrics_port:
         with contextlib.suppress(OSError):
-            files.write(last(settings), json.dumps(told))
+            files.write_atomically(last(settings), json.dumps(told))
     if settings.aws.log_group:
         to_journal(json.dumps(told), IDENTIFIER, NOTICED)
 
@@ -199,7 +199,7 @@ def _lag(settings: Settings, address: str) -> float | None:
     answers = four_letter_words.send_word(b"srvr", voters | {own}, settings.timing.ask_timeout)
     peers = {endpoint: four_letter_words.parse_srvr(answer or "") for endpoint, answer in answers.items()}
     leader = next((peer for peer in peers.values() if peer.mode is Mode.LEADER), None)
-    return peers[own].behind(leader) if leader else None
+    return peers[own].transactions_behind(leader) if leader else None
 
 
 def _since_before(settings: Settings, server: Mapping[str, str]) -> Iterator[tuple[str, float | None]]:
@@ -218,7 +218,7 @@ def _since_before(settings: Settings, server: Mapping[str, str]) -> Iterator[tup
     path = f"{settings.node.run_dir}/counted.json"
     try:
         before = json.loads(files.read_text(path) or "{}")
-        files.write(path, json.dumps(now))
+        files.write_atomically(path, json.dumps(now))
     except (OSError, ValueError):
         return
     if any(before.get(name, 0) > count for name, count in now.items()):  # the server was restarted and counts from 0 again

@@ -8,9 +8,9 @@ from cryptography import x509
 
 from zkboot.aws.session import asking
 from zkboot.aws.session import clients as aws_clients
-from zkboot.errors import Stale, UnknownFact, UsageError, ZkbootError
-from zkboot.loop.memory import Notes
-from zkboot.loop.observe import observe
+from zkboot.errors import StaleState, UnknownFact, UsageError, ZkbootError
+from zkboot.loop.fact_gathering import observe_cluster
+from zkboot.loop.node_state import NodeState
 from zkboot.model import SERVING_MODES, Observation, Reconfiguration, Unknown
 from zkboot.operator.member_wakeup import wake_members
 from zkboot.operator.renewal import overwrite
@@ -18,7 +18,7 @@ from zkboot.settings.forms import NAME
 from zkboot.settings.keys import Settings
 from zkboot.tls import authority, clients, company, ledger, parameters
 from zkboot.tls.clients import SHARED
-from zkboot.world import Store, World
+from zkboot.world import StateStore, World
 
 RESERVED = (SHARED, "member", parameters.MEMBERS, parameters.CLIENTS)
 THEIR_OWN = "(each certificate's subject)"  # in place of the identity, for a company's CA
@@ -32,14 +32,14 @@ class Client(NamedTuple):
     expires: str  # a date; "" for the shared certificate, which is renewed with the CAs
 
 
-def listed(store: Store, cluster: str) -> list[Client]:
+def listed(store: StateStore, cluster: str) -> list[Client]:
     accepted = clients.read(store, cluster)
     shared = Client(SHARED, f"CN={parameters.CLIENT},O={cluster}", parameters.names(cluster)[1], "")
     certificates = [_client(cluster, name, ca) for name, ca in sorted(accepted.cas.items())]
     return [shared, *certificates] if accepted.shared else certificates
 
 
-def issue(store: Store, settings: Settings, name: str, ca_file: str | None = None) -> Client:
+def issue(store: StateStore, settings: Settings, name: str, ca_file: str | None = None) -> Client:
     """Write the application's file to SSM. An existing certificate stays, and its file gets the servers' present CAs.
 
     With `ca_file`, the file has no key, but admits all certificates of that CA: see `zkboot.tls.company`.
@@ -52,7 +52,7 @@ def issue(store: Store, settings: Settings, name: str, ca_file: str | None = Non
     if not NAME.fits(name) or name in RESERVED:
         raise wrong
     theirs = None if ca_file is None else company.read(ca_file, cluster, now)
-    shared = store.secret(parameters.names(cluster)[1])
+    shared = store.get_secret(parameters.names(cluster)[1])
     if shared is None:
         raise ZkbootError(f"cluster {cluster} has no TLS yet", 'set zookeeper.tls = "on" first')
     known = ledger.read(store, cluster)
@@ -78,22 +78,22 @@ def issue(store: Store, settings: Settings, name: str, ca_file: str | None = Non
     return _client(cluster, name, file.ca)
 
 
-def has_valid_key(store: Store, cluster: str, name: str) -> bool:
+def has_valid_key(store: StateStore, cluster: str, name: str) -> bool:
     """Whether the servers accept a certificate of this name, which `issue_certificate` would keep."""
     return name in clients.read(store, cluster).without_revoked(ledger.read(store, cluster).words).cas
 
 
-def expect_known(store: Store, cluster: str, name: str) -> None:
+def expect_known(store: StateStore, cluster: str, name: str) -> None:
     """Raise UsageError unless a certificate of this name exists.
 
     A name also counts if only its file is left, because `issue_certificate` would bring that certificate back.
     """
-    if name in clients.read(store, cluster).marks or (NAME.fits(name) and store.secret(clients.parameter_of(cluster, name))):
+    if name in clients.read(store, cluster).marks or (NAME.fits(name) and store.get_secret(clients.parameter_of(cluster, name))):
         return
     raise UsageError(f"cluster {cluster} has no valid certificate {name!r}", "`zkboot client list` shows the valid ones")
 
 
-def revoke(store: Store, settings: Settings, name: str) -> None:
+def revoke(store: StateStore, settings: Settings, name: str) -> None:
     """Revoke a certificate and delete its file.
 
     The list of accepted certificates is written last. Until then `client list` shows the name, and the revocation can be
@@ -116,7 +116,7 @@ def revoke(store: Store, settings: Settings, name: str) -> None:
 
 def reload(world: World, settings: Settings) -> None:
     """Make each member run a full check. Raises UnknownFact if the members cannot be woken, or cannot use their secrets."""
-    seen = observe(world, settings, Notes(world)).observation
+    seen = observe_cluster(world, settings, NodeState(world)).observation
     woken = wake_members(world, settings, seen) or _wake_through_own_server(world, settings, seen)
     try:
         world.tls.check_secrets()
@@ -134,19 +134,19 @@ def _wake_through_own_server(world: World, settings: Settings, seen: Observation
     """
     if not isinstance(seen.quorum, Unknown) or seen.server.mode not in SERVING_MODES or seen.disk.identity is None:
         return False
-    with suppress(Stale, UnknownFact):
-        if password := world.store.secret(settings.aws.secret):
-            members = world.server.view(seen.me.address).configuration
+    with suppress(StaleState, UnknownFact):
+        if password := world.store.get_secret(settings.aws.secret):
+            members = world.server.read_configuration_and_identity(seen.me.address).configuration
             world.server.reconfigure(seen.me.address, password, Reconfiguration(members.voters[:1], (), members.version))
             return True
     return False
 
 
-def _write(store: Store, cluster: str, accepted: clients.Accepted) -> None:
+def _write(store: StateStore, cluster: str, accepted: clients.Accepted) -> None:
     try:
         clients.write(store, cluster, accepted)
-    except Stale as error:
-        raise Stale("somebody else has just changed the client certificates", "run the command again") from error
+    except StaleState as error:
+        raise StaleState("somebody else has just changed the client certificates", "run the command again") from error
 
 
 def _servers(shared: str) -> str:

@@ -8,13 +8,13 @@ reported, the command starts the next generation.
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from zkboot.actions.seeding import next_generation, restoring
-from zkboot.actions.writing import put_report, replace_record
-from zkboot.errors import Damaged, Denied, Stale, UnknownFact, if_ended
-from zkboot.loop.memory import Notes
-from zkboot.loop.observe import Seen, observe
-from zkboot.loop.repeat import bootstrap
-from zkboot.loop.turn import Say, Turn
+from zkboot.actions.seeding import build_next_generation_record, build_restore_record
+from zkboot.actions.state_writes import replace_observed_record, write_own_report
+from zkboot.errors import AccessDenied, DamagedData, StaleState, UnknownFact, remaining_work_on_signal
+from zkboot.loop.cycle import CycleLogger, CycleResult
+from zkboot.loop.cycle_commands import bootstrap_node
+from zkboot.loop.fact_gathering import ObservedState, observe_cluster
+from zkboot.loop.node_state import NodeState
 from zkboot.model import ClusterRecord, GenerationState, Intent, Observation, ReportedState, Unknown
 from zkboot.operator.member_stop import WITHDRAWN, follow
 from zkboot.operator.member_wakeup import context_for_command
@@ -37,27 +37,27 @@ from zkboot.steps import step
 from zkboot.world import World
 
 
-def replace(world: World, settings: Settings, say: Say, command: str, live: bool, source: str = "") -> int:
+def replace(world: World, settings: Settings, say: CycleLogger, command: str, live: bool, source: str = "") -> int:
     """Carry out `reseed`, `restore` (of the backup `source`) or `create`, with this node as the seed of the next generation.
 
     Raises CommandRefused before anything was changed, and Halted if members do not stop and report in time.
     """
-    with if_ended("nothing was done"):
+    with remaining_work_on_signal("nothing was done"):
         expect_no_pause(world, settings)
-        found = observe(world, settings, Notes(world))
+        found = observe_cluster(world, settings, NodeState(world))
     if source and under_way(found.observation, source):
-        return bootstrap(world, settings, say)
+        return bootstrap_node(world, settings, say)
     if command == "reseed" and found.observation.record is None:
         record = intend_without_record(world, settings, found.observation)
     else:
         record = intend(world, settings, found, command, live, source)
     with say_how_to_cancel(command):
         carry_out(world, settings, say, record, found.observation)
-    with if_ended("the next turn goes on from here"):
-        return bootstrap(world, settings, say)
+    with remaining_work_on_signal("the next turn goes on from here"):
+        return bootstrap_node(world, settings, say)
 
 
-def carry_out(world: World, settings: Settings, say: Say, record: ClusterRecord, seen: Observation) -> None:
+def carry_out(world: World, settings: Settings, say: CycleLogger, record: ClusterRecord, seen: Observation) -> None:
     """Wait until all members have stopped, then record this node as the seed. Failed reads and writes are retried.
 
     If the backup is damaged, gone or denied by then, the intent is canceled so that the members start again, and CommandRefused
@@ -68,15 +68,15 @@ def carry_out(world: World, settings: Settings, say: Say, record: ClusterRecord,
     while True:
         latest = follow(world, settings, say, record, seen)
         try:
-            say(latest._replace(sentence=what_is_lost(world, latest, record.intent)))
+            say(latest._replace(message=what_is_lost(world, latest, record.intent)))
             name_seed(world, settings, record)
             return
-        except (Damaged, Stale, UnknownFact) as error:
-            if isinstance(error, (Damaged, Denied)) and record.intent.source:
+        except (DamagedData, StaleState, UnknownFact) as error:
+            if isinstance(error, (DamagedData, AccessDenied)) and record.intent.source:
                 raise Refused(f"nothing was restored, because {error}: {abort(world, settings)}") from error
             if world.clock.monotonic() >= end:
                 raise
-            say(latest._replace(sentence=f"waiting: {error}"))
+            say(latest._replace(message=f"waiting: {error}"))
             world.clock.sleep(settings.timing.turn_pause)
 
 
@@ -87,13 +87,13 @@ def say_how_to_cancel(command: str) -> Iterator[None]:
         f"members that have read the command stay stopped: run it again, or cancel it with `zkboot {command} --abort` on any node"
     )
     try:
-        with if_ended(left):
+        with remaining_work_on_signal(left):
             yield
-    except (Stale, UnknownFact) as error:
+    except (StaleState, UnknownFact) as error:
         raise type(error)(str(error), left) from error
 
 
-def intend(world: World, settings: Settings, found: Seen, command: str, live: bool, source: str) -> ClusterRecord:
+def intend(world: World, settings: Settings, found: ObservedState, command: str, live: bool, source: str) -> ClusterRecord:
     """Write this command's intent into the record, unless the record has that intent already. Return the record."""
     seen = found.observation
     record = known_record(found)
@@ -119,8 +119,10 @@ def intend(world: World, settings: Settings, found: Seen, command: str, live: bo
         intent = Intent(command, me, source, group.date if group else 0.0)
         with say_how_to_cancel(command):  # the write may succeed without an answer
             try:
-                record, _ = records.replace(world.store, settings.cluster, record._replace(intent=intent), found.etag)
-            except Stale as error:
+                record, _ = records.replace_record(
+                    world.store, settings.cluster, record._replace(intent=intent), found.record_etag
+                )
+            except StaleState as error:
                 raise Refused(
                     f"nothing was done, because another node has just changed the record: run the command again ({error})"
                 ) from error
@@ -133,18 +135,18 @@ def intend_without_record(world: World, settings: Settings, seen: Observation) -
     The quorum was lost before it could recreate the record.
     """
     view = ClusterView(seen)
-    if refusal := lost_record.why_no_reseed_without_record(view, world.store.secret(settings.aws.witness)):
+    if refusal := lost_record.why_no_reseed_without_record(view, world.store.get_secret(settings.aws.witness)):
         raise Refused(f"nothing was done: cluster {settings.cluster} has no record, and {refusal}")
     with step("intend"), say_how_to_cancel("reseed"):
         try:
-            return records.create(world.store, settings.cluster, lost_record.rebuild_record_for_reseed(view))[0]
-        except Stale as error:
+            return records.create_record(world.store, settings.cluster, lost_record.rebuild_record_for_reseed(view))[0]
+        except StaleState as error:
             raise Refused(f"nothing was done, because another node has just written the record ({error})") from error
 
 
 def name_seed(world: World, settings: Settings, intended: ClusterRecord) -> None:
     """Start the next generation in the record, with this node as its seed. This write ends the intent."""
-    found = observe(world, settings, Notes(world))
+    found = observe_cluster(world, settings, NodeState(world))
     seen = found.observation
     if isinstance(seen.record, Unknown):
         raise UnknownFact(f"the cluster's record cannot be read: {seen.record.why}")
@@ -156,24 +158,24 @@ def name_seed(world: World, settings: Settings, intended: ClusterRecord) -> None
     command = record.intent.command
     act = context_for_command(world, settings, found)
     with step("report joining"):
-        put_report(world, settings, seen, act.view, ReportedState.JOINING)
+        write_own_report(world, settings, seen, act.view, ReportedState.JOINING)
     if command == "restore":
-        backup = world.backups.backup(record.intent.source)
+        backup = world.backups.describe_backup(record.intent.source)
         act = act._replace(decision=act.decision._replace(lossless=backup_is_lossless(act.view, backup)))
-        new = restoring(act, backup, record.intent.source)
+        new = build_restore_record(act, backup, record.intent.source)
     elif command == "reseed":
         name = own_archive(act.view)
         archive = next((kept for kept in seen.disk.archives if kept.name == name), None)
         data = archive or seen.disk.data
-        new = next_generation(
+        new = build_next_generation_record(
             act, GenerationState.RESEEDING, name, max(data.zxid, 0) if data else 0, (archive or seen.disk).identity
         )
     else:
-        new = next_generation(act, GenerationState.CREATING, SOURCE_ACCEPTED_DATA_LOSS)
-    replace_record(act, new, "name seed")
+        new = build_next_generation_record(act, GenerationState.CREATING, SOURCE_ACCEPTED_DATA_LOSS)
+    replace_observed_record(act, new, "name seed")
 
 
-def what_is_lost(world: World, latest: Turn, intent: Intent) -> str:
+def what_is_lost(world: World, latest: CycleResult, intent: Intent) -> str:
     """Return one sentence that names the living members whose data is newer than the data with which the ensemble continues."""
     assert latest.observation is not None
     view = ClusterView(latest.observation)
@@ -182,7 +184,7 @@ def what_is_lost(world: World, latest: Turn, intent: Intent) -> str:
     data_by_instance = {report.instance_id: report.data for report in reports if report is not None and report.data is not None}
     start = "starting with an empty tree"
     if intent.command == "restore":
-        backup = world.backups.backup(intent.source)
+        backup = world.backups.describe_backup(intent.source)
         kept = (backup.epoch, backup.zxid)
         start = f"restoring {backup.name}, up to transaction {backup.zxid:#x}"
     elif intent.command == "reseed":
@@ -196,7 +198,7 @@ def what_is_lost(world: World, latest: Turn, intent: Intent) -> str:
 
 def abort(world: World, settings: Settings) -> str:
     """Cancel the intent that is in progress, and return the message for the operator. The members restart with their own data."""
-    found = observe(world, settings, Notes(world))
+    found = observe_cluster(world, settings, NodeState(world))
     record = known_record(found)
     if record.intent is None and record.state is not GenerationState.CREATED:
         raise Refused(
@@ -207,7 +209,7 @@ def abort(world: World, settings: Settings) -> str:
         raise Refused("no command is in progress: there is nothing to cancel")
     with step("withdraw intent"):
         try:
-            records.replace(world.store, settings.cluster, record._replace(intent=None), found.etag)
-        except Stale:  # the command went on meanwhile, or was canceled by another operator
+            records.replace_record(world.store, settings.cluster, record._replace(intent=None), found.record_etag)
+        except StaleState:  # the command went on meanwhile, or was canceled by another operator
             return abort(world, settings)
     return f"`{record.intent.command}` from {record.intent.instance_id} is canceled; the members start again with their own data"

@@ -4,9 +4,9 @@ from collections.abc import Mapping
 from functools import partial
 
 from zkboot.errors import Halted, UnknownFact
-from zkboot.loop.rest import LISTING, wait_until
-from zkboot.loop.turn import Say, Turn, turn
-from zkboot.loop.unknown_facts import learn
+from zkboot.loop.backoff import BUCKET_POLL_INTERVAL_SECONDS, poll_until_changed
+from zkboot.loop.cycle import CycleLogger, CycleResult, run_cycle
+from zkboot.loop.unknown_facts import read_or_unknown
 from zkboot.model import ClusterRecord, Observation, Report, ReportedState, Unknown
 from zkboot.operator.member_wakeup import wake_members
 from zkboot.operator.preconditions import Refused
@@ -18,7 +18,7 @@ from zkboot.world import World
 WITHDRAWN = "the command was canceled or replaced by another; nothing more is done here"
 
 
-def follow(world: World, settings: Settings, say: Say, record: ClusterRecord, seen: Observation | None) -> Turn:
+def follow(world: World, settings: Settings, say: CycleLogger, record: ClusterRecord, seen: Observation | None) -> CycleResult:
     """Run cycles until every living member has stopped and reported, and return the last cycle.
 
     `observation` is from before the first cycle.
@@ -28,11 +28,11 @@ def follow(world: World, settings: Settings, say: Say, record: ClusterRecord, se
     while True:
         if world.clock.monotonic() >= wake_at and wake_members(world, settings, seen):
             wake_at = world.clock.monotonic() + settings.timing.recover_interval
-        before = learn(lambda: records.report_etags(world.store, settings.cluster))
-        latest = turn(world, settings)
+        before = read_or_unknown(lambda: records.list_report_etags(world.store, settings.cluster))
+        latest = run_cycle(world, settings)
         seen = latest.observation
         missing = missing_members(latest, record)
-        say(latest._replace(sentence=following(missing)))
+        say(latest._replace(message=following(missing)))
         if missing == []:
             return latest
         if world.clock.monotonic() >= end:
@@ -43,12 +43,14 @@ def follow(world: World, settings: Settings, say: Say, record: ClusterRecord, se
                 f"{', '.join(missing)} did not stop and report. Terminate them and run the command again, "
                 f"or cancel it with `zkboot {record.intent.command} --abort` on any node"
             )
-        wait_until(world, partial(have_changed, world, settings, before), settings.timing.turn_pause, LISTING)
+        poll_until_changed(
+            world, partial(have_changed, world, settings, before), settings.timing.turn_pause, BUCKET_POLL_INTERVAL_SECONDS
+        )
 
 
 def have_changed(world: World, settings: Settings, before: Mapping[str, str] | Unknown) -> bool:
     """Whether any report, this node's own included, was written since `previous_etags` were listed."""
-    now = learn(lambda: records.report_etags(world.store, settings.cluster))
+    now = read_or_unknown(lambda: records.list_report_etags(world.store, settings.cluster))
     return not isinstance(now, Unknown) and now != before
 
 
@@ -60,11 +62,11 @@ def following(missing: list[str] | Unknown) -> str:
     return "every living member has stopped and reported"
 
 
-def missing_members(latest: Turn, record: ClusterRecord) -> list[str] | Unknown:
+def missing_members(latest: CycleResult, record: ClusterRecord) -> list[str] | Unknown:
     """Return the living members that have not stopped and reported yet. While a quorum serves, return the members that serve."""
     seen = latest.observation
     if seen is None:
-        return Unknown(latest.sentence)
+        return Unknown(latest.message)
     unknown = [fact for fact in (seen.record, seen.quorum, seen.reports, seen.group) if isinstance(fact, Unknown)]
     if unknown:
         return unknown[0]

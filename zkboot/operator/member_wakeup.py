@@ -2,10 +2,10 @@
 
 from contextlib import suppress
 
-from zkboot.actions.context import ActionContext, password
-from zkboot.actions.members import takes_password
-from zkboot.errors import Stale, UnknownFact
-from zkboot.loop.observe import Seen
+from zkboot.actions.context import ActionContext, read_super_password
+from zkboot.actions.membership_changes import can_own_server_take_admin_request
+from zkboot.errors import StaleState, UnknownFact
+from zkboot.loop.fact_gathering import ObservedState
 from zkboot.model import Action, Decision, Observation, Quorum, Reconfiguration
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.settings.loading import Settings
@@ -24,16 +24,16 @@ def wake_members(world: World, settings: Settings, seen: Observation | None) -> 
         return False
     leader = quorum.configuration.find_server(quorum.leader)
     assert leader is not None
-    with suppress(Stale, UnknownFact):
-        secret = password(context_for_command(world, settings, Seen(seen, "")))
+    with suppress(StaleState, UnknownFact):
+        secret = read_super_password(context_for_command(world, settings, ObservedState(seen, "")))
         with step("wake"):
-            through = seen.me.address if takes_password(ClusterView(seen)) else leader.address
+            through = seen.me.address if can_own_server_take_admin_request(ClusterView(seen)) else leader.address
             world.server.reconfigure(through, secret, Reconfiguration((leader,), (), quorum.configuration.version))
         return True
     return False
 
 
-def context_for_command(world: World, settings: Settings, found: Seen) -> ActionContext:
+def context_for_command(world: World, settings: Settings, found: ObservedState) -> ActionContext:
     """Build the context that actions need, for an operator's command instead of a cycle."""
     seen = found.observation
     return ActionContext(
@@ -41,7 +41,7 @@ def context_for_command(world: World, settings: Settings, found: Seen) -> Action
         settings,
         seen,
         ClusterView(seen),
-        found.etag,
+        found.record_etag,
         Decision(1, Action.STOP_FOR_INTENT, ""),
         lambda text: None,
         lambda: None,

@@ -1,8 +1,8 @@
 """The checks by which an operator's command refuses to run, before it changes anything."""
 
-from zkboot.errors import FAILED, UnknownFact, ZkbootError
+from zkboot.errors import EXIT_FAILED, UnknownFact, ZkbootError
 from zkboot.loop import pause
-from zkboot.loop.observe import Seen
+from zkboot.loop.fact_gathering import ObservedState
 from zkboot.model import ClusterRecord, DiskState, GenerationState, Observation, Quorum, Unknown
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.settings.loading import Settings
@@ -12,16 +12,16 @@ from zkboot.world import World
 class Refused(ZkbootError):
     """The command is not possible in the cluster's present state. Nothing was changed."""
 
-    exit_code = FAILED
+    exit_code = EXIT_FAILED
 
 
 def expect_no_pause(world: World, settings: Settings) -> None:
     """Raise CommandRefused during a pause: the members would stop, but nothing would start before the pause ends."""
-    if paused := pause.read(world.store, settings.cluster):
+    if paused := pause.read_pause(world.store, settings.cluster):
         raise Refused(f"cluster {settings.cluster} is {paused}: nothing was done. Type `zkboot resume`, then this command again")
 
 
-def known_record(found: Seen) -> ClusterRecord:
+def known_record(found: ObservedState) -> ClusterRecord:
     """Return the observed record. Raises CommandRefused if there is no record, and UnknownFact if it cannot be read."""
     record = found.observation.record
     if isinstance(record, ClusterRecord):

@@ -19,7 +19,7 @@ from zkboot.settings.loading import load
 from zkboot.tls import parameters
 from zkboot.tls.clients import read_from_ssm
 from zkboot.tls.parameters import CLIENTS, MEMBERS, SPREAD, Authorities
-from zkboot.world import Store
+from zkboot.world import StateStore
 
 KNOWN = 2 * 3600.0  # after this time, every running member trusts a new CA
 STOLEN = "docs/security.md#a-key-was-stolen"
@@ -38,9 +38,9 @@ def renew(options: argparse.Namespace) -> str:
     cluster, aws = _where(options)
     at, client_at = parameters.names(cluster)
     store = S3Store(Settings(cluster, aws))
-    text = store.secret(at)
-    client = store.secret(client_at)
-    if text is None and client is None and store.secret(aws.witness) is None:
+    text = store.get_secret(at)
+    client = store.get_secret(client_at)
+    if text is None and client is None and store.get_secret(aws.witness) is None:
         raise UsageError(
             f"nothing was done: no cluster {cluster} has started in this region, as there is no parameter {aws.witness}. Correct"
             " --cluster or --region"
@@ -59,7 +59,7 @@ def renew(options: argparse.Namespace) -> str:
     return said
 
 
-def _warn_of_application_keys(store: Store, cluster: str) -> str:
+def _warn_of_application_keys(store: StateStore, cluster: str) -> str:
     """Return a warning that names the applications whose keys stay valid, or "" if there are none.
 
     Each application has a CA of its own, which outlives the cluster's CAs. An operator who ends the cluster's CAs must know that.

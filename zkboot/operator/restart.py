@@ -7,12 +7,12 @@ import math
 import secrets
 from collections.abc import Callable, Iterable
 
-from zkboot.errors import Stale, UnknownFact, ZkbootError
+from zkboot.errors import StaleState, UnknownFact, ZkbootError
 from zkboot.loop import pause
-from zkboot.loop.memory import Notes
-from zkboot.loop.observe import observe
+from zkboot.loop.fact_gathering import observe_cluster
+from zkboot.loop.node_state import NodeState
 from zkboot.model import ClusterRecord, RollingRestart
-from zkboot.node_protocols import Peer
+from zkboot.node_protocols import ServerStats
 from zkboot.operator.member_wakeup import wake_members
 from zkboot.operator.renewal import overwrite
 from zkboot.policy import rolling_restart
@@ -20,7 +20,7 @@ from zkboot.policy.cluster_view import ClusterView
 from zkboot.record import store as records
 from zkboot.settings.keys import Settings
 from zkboot.steps import step
-from zkboot.world import Store, World
+from zkboot.world import StateStore, World
 
 LATER = "see `zkboot status`, then run the command again"
 ELECTION = 1.0
@@ -36,8 +36,8 @@ def begin(world: World, settings: Settings, confirm: Callable[[str], None]) -> s
         world.tls.check_secrets()
     except UnknownFact as error:
         problem = f"nothing was done, and the former passwords and certificates still work, because {error.problem}"
-        raise Stale(problem, error.next_step or LATER) from error
-    seen, etag, peers = observe(world, settings, Notes(world))
+        raise StaleState(problem, error.next_step or LATER) from error
+    seen, etag, peers = observe_cluster(world, settings, NodeState(world))
     view = ClusterView(seen)
     if view.record and view.instances_due_for_restart.intersection(view.record.restart.waiting):
         said = (
@@ -45,9 +45,9 @@ def begin(world: World, settings: Settings, confirm: Callable[[str], None]) -> s
             " have taken access away since it began, run the command again after its end"
         )
     else:
-        obstacle = rolling_restart.why_no_member_may_restart(view) or pause.read(world.store, settings.cluster)
+        obstacle = rolling_restart.why_no_member_may_restart(view) or pause.read_pause(world.store, settings.cluster)
         if obstacle:
-            raise Stale(f"nothing was done: {obstacle}", LATER)
+            raise StaleState(f"nothing was done: {obstacle}", LATER)
         assert view.record is not None and view.quorum is not None
         members = sorted(claim.instance_id for claim in view.living_claims.values())
         expect_able(world.store, settings.cluster, members)
@@ -61,7 +61,7 @@ def begin(world: World, settings: Settings, confirm: Callable[[str], None]) -> s
     return f"{said}; `zkboot status --cluster {settings.cluster} --wait` follows it"
 
 
-def pause_of_writes(peers: Iterable[Peer | None]) -> str:
+def pause_of_writes(peers: Iterable[ServerStats | None]) -> str:
     """Describe how long clients wait during the change of leader.
 
     A new leader writes a snapshot before it serves. The estimate is the time that the present leader needed for its snapshot.
@@ -76,14 +76,14 @@ def pause_of_writes(peers: Iterable[Peer | None]) -> str:
 
 def abort(world: World, settings: Settings) -> str:
     """Cancel the restarts that have not begun, and return the message for the operator. A restart that has begun is finished."""
-    record, etag = records.read(world.store, settings.cluster) or (None, "")
+    record, etag = records.read_record(world.store, settings.cluster) or (None, "")
     if record is None or not record.restart.waiting:
         return "no `zkboot restart` is under way; restarts for TLS wait during `zkboot pause`"
     _write(world, settings, record._replace(restart=RollingRestart((), record.restart.current)), etag)
     return "the rolling restart is cancelled; a server that has not restarted keeps its super password"
 
 
-def expect_able(store: Store, cluster: str, members: Iterable[str]) -> None:
+def expect_able(store: StateStore, cluster: str, members: Iterable[str]) -> None:
     """Raise ZkbootError if a member's zkboot is too old to take part in a rolling restart."""
     reports = records.read_reports(store, cluster)
     if old := [i for i in members if i not in reports or reports[i].desired_tls_stage is None]:
@@ -97,6 +97,6 @@ def replace_password(settings: Settings) -> None:
 def _write(world: World, settings: Settings, record: ClusterRecord, etag: str) -> None:
     try:
         with step("ask for restart"):
-            records.replace(world.store, settings.cluster, record, etag)
-    except Stale as error:
-        raise Stale("nothing was done, because the cluster's record has just changed", LATER) from error
+            records.replace_record(world.store, settings.cluster, record, etag)
+    except StaleState as error:
+        raise StaleState("nothing was done, because the cluster's record has just changed", LATER) from error

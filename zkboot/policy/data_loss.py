@@ -16,7 +16,7 @@ from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.conflicts import describe_identity_conflict
 from zkboot.policy.ranking import DataRank, has_every_acknowledged_write, with_later_proposals
 from zkboot.policy.terms import election_rank
-from zkboot.text import instant
+from zkboot.text import format_time
 
 MAX_RECORDED_LOSSES = 5  # losses of earlier generations in the record
 
@@ -177,11 +177,11 @@ def describe_data_losses(record: ClusterRecord) -> str:
     lines = [_describe_data_loss(loss) for loss in reversed(list_data_losses(record))]
     if origin is not None and origin.whole:
         result = "it kept all that the generation before it had" if lines else "nothing was lost"
-        lines.insert(0, f"generation {record.generation} began at {instant(origin.at)}: {result}")
+        lines.insert(0, f"generation {record.generation} began at {format_time(origin.at)}: {result}")
     return "\n".join(lines)
 
 
 def _describe_data_loss(loss: DataLoss) -> str:
     lost = f"writes after transaction {loss.zxid:#x} may be missing" if loss.zxid else "all earlier writes are missing"
     ended = "and all sessions were ended; see docs/after-lost-writes.md"
-    return f"generation {loss.generation} began at {instant(loss.at)}: {lost}, {ended}"
+    return f"generation {loss.generation} began at {format_time(loss.at)}: {lost}, {ended}"

@@ -2,7 +2,7 @@
 
 from typing import Protocol
 
-from zkboot.errors import Stale
+from zkboot.errors import StaleState
 from zkboot.model import ClusterRecord, Configuration, Decision, Role, Server, Unknown
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.terms import election_rank, majority_of
@@ -44,7 +44,7 @@ def seed_only_configuration(context: DecisionContext, record: ClusterRecord) -> 
     for server_id, claim in record.members.items():
         if claim.instance_id == record.seed:
             return Configuration(first_configuration_version(record), (context.view.make_voter_entry(server_id, claim.address),))
-    raise Stale("waiting: the seed has no claim in the record yet")
+    raise StaleState("waiting: the seed has no claim in the record yet")
 
 
 def choose_replacement_configuration(context: DecisionContext, on_disk: Configuration) -> Configuration | None:
@@ -75,7 +75,7 @@ def choose_election_configuration(context: DecisionContext, on_disk: Configurati
     )
     chosen = reported if reported_is_better else on_disk
     if not chosen.servers:
-        raise Stale("waiting: it is not known yet with which servers this one elects a leader")
+        raise StaleState("waiting: it is not known yet with which servers this one elects a leader")
     return with_self_as_voter(context, chosen)
 
 

@@ -15,7 +15,7 @@ from zkboot.errors import SettingsError, UsageError
 from zkboot.settings import forms
 from zkboot.settings.keys import Aws, Settings
 from zkboot.settings.loading import load
-from zkboot.text import readable
+from zkboot.text import escape_unprintable
 
 TAG = "zkboot:cluster"
 # These settings hold on this machine too. The others are ignored, as they name the nodes' programs, folders, proxy and profiles.
@@ -29,10 +29,10 @@ IN_USER_DATA = re.compile(r"path: /etc/zkboot/zkboot\.toml\n(?: {4}.*\n)*? {4}co
 def access(region: str | None, cluster: str | None = None) -> Aws:
     """Validate the region and the cluster name that the operator typed, and return AWS settings for them. Raises UsageError."""
     if cluster is not None and not forms.NAME.fits(cluster):
-        raise UsageError(f"--cluster {readable(cluster)}: a cluster's name is {forms.NAME.words}")
+        raise UsageError(f"--cluster {escape_unprintable(cluster)}: a cluster's name is {forms.NAME.words}")
     region = region or region_of_environment()
     if not re.fullmatch(r"[a-z]+(-[a-z]+)+-\d+", region):
-        problem = f"{readable(region)} is not a region such as eu-west-1" if region else "no region is known"
+        problem = f"{escape_unprintable(region)} is not a region such as eu-west-1" if region else "no region is known"
         raise UsageError(problem, "name the region of the cluster: --region, or AWS_REGION in the environment")
     return Aws(bucket="", region=region)
 
@@ -81,7 +81,7 @@ def settings(cluster: str, region: str | None, overrides: Mapping[str, str]) -> 
 
 def _of_stack(aws: Aws, cluster: str) -> Any:
     """Read the settings from the stack's SSM parameter, or from the user data if the stack has none. Raises ValueError."""
-    if text := S3Store(Settings(cluster, aws)).secret(f"/zkboot/{cluster}/stack"):
+    if text := S3Store(Settings(cluster, aws)).get_secret(f"/zkboot/{cluster}/stack"):
         return json.loads(text)
     template = launch_template(groups(aws, cluster)[0][cluster][0])
     with asking("ec2:DescribeLaunchTemplateVersions", f"the launch template of {cluster}"):

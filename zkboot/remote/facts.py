@@ -23,7 +23,7 @@ from zkboot.record import store as records
 from zkboot.remote import discovery
 from zkboot.remote.reasons import Reason, of_metrics
 from zkboot.settings.keys import Aws, Settings
-from zkboot.text import readable
+from zkboot.text import escape_unprintable
 from zkboot.tls import wish
 from zkboot.tls.levels import WANTED_LEVEL
 from zkboot.tls.status import TlsStatus
@@ -116,7 +116,7 @@ class Dispensable:
         try:
             yield
         except UnknownFact as error:
-            if self._strict and error.lasts:
+            if self._strict and error.is_permanent:
                 raise
             self.failures.append(error.problem)
 
@@ -133,7 +133,7 @@ def for_command(settings: Settings, choosing: bool, acting: bool) -> Facts:
     if choosing:
         members = _living(settings, members, now, optional)
     with nullcontext() if acting else optional():
-        record, _ = records.read(S3Store(settings), settings.cluster) or (None, "")
+        record, _ = records.read_record(S3Store(settings), settings.cluster) or (None, "")
     desired = sum(group["DesiredCapacity"] for group in found[settings.cluster])
     return Facts(settings.cluster, now, desired, tuple(sorted(members)), record, unknown=tuple(optional.failures))
 
@@ -155,7 +155,7 @@ def gather(settings: Settings) -> Facts:
     names = [group["AutoScalingGroupName"] for group in found[cluster]]
     optional = Dispensable(strict=True)
     members = {member.id: member for member in _living(settings, list(members_of(found[cluster])), now, optional)}
-    record, _ = records.read(store, cluster) or (None, "")
+    record, _ = records.read_record(store, cluster) or (None, "")
     levels = {number: claim.tls for number, claim in record.members.items() if claim.instance_id in members} if record else {}
     tls = TlsStatus(levels, wish.named(settings.zookeeper, levels.values()), None)
     reports = records.read_reports(store, cluster) if tls.refreshes else {}
@@ -165,7 +165,7 @@ def gather(settings: Settings) -> Facts:
         desired=sum(group["DesiredCapacity"] for group in found[cluster]),
         members=tuple(sorted(members.values())),
         record=record,
-        pause=pause.read(store, cluster),
+        pause=pause.read_pause(store, cluster),
         refreshes=tuple(refresh for name in names for refresh in _refresh(settings, name)),
         activities=_fetch_activities_newest_first(settings, names),
         tls_steps=tls.refreshes,
@@ -216,7 +216,7 @@ def _read_console(aws: Aws, instance: str) -> str:
     except UnknownFact as error:
         return f"the cause is unknown, because its console cannot be read ({error.problem})"
     if lines := ON_CONSOLE.findall(output)[-CONSOLE_LINES:]:
-        return f"its console ends with: {readable(' | '.join(lines))}"
+        return f"its console ends with: {escape_unprintable(' | '.join(lines))}"
     return "the cause is unknown, because its console has no line of zkboot"
 
 
@@ -269,7 +269,7 @@ def describe(aws: Aws, clusters: list[str], members: Sequence[Member], optional:
         try:
             return ask(aws.region, Filters=[tagged])
         except UnknownFact as error:
-            if error.lasts or not members:
+            if error.is_permanent or not members:
                 raise
         by_zones: dict[str, tuple[str, str]] = {}
         for zone in sorted({member.zone for member in members}):

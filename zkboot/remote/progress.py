@@ -8,7 +8,7 @@ from zkboot.aws.logs import LogGroup, StoredEvent
 from zkboot.errors import UnknownFact
 from zkboot.remote.request import Request
 from zkboot.settings.keys import Settings
-from zkboot.text import readable
+from zkboot.text import escape_unprintable
 
 UNIT = "zkboot-request"  # each command that comes through Run Command has its own unit, with a random suffix
 AGAIN = 5.0  # also the delay before the first poll
@@ -51,7 +51,7 @@ class Progress:
             self._stream = event.stream
         elif event.stream == self._stream and event.id not in self._seen:
             self.shown.append(event.message)
-            self._show(readable(event.message))
+            self._show(escape_unprintable(event.message))
         self._seen.add(event.id)
         if event.stream == self._stream:
             self._since = event.time

@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 from zkboot import files
 from zkboot.errors import UnknownFact, UsageError, ZkbootError
-from zkboot.text import readable
+from zkboot.text import escape_unprintable
 
 LIFE = 120
 QUESTION = "zkboot asks: "  # begins the last line on standard error, if the member has a question
@@ -49,7 +49,7 @@ class Request(NamedTuple):
     @property
     def heading(self) -> str:
         """The beginning of the member's first log message for this request."""
-        return f"{'confirmed' if self.plan else 'requested'}: zkboot {readable(shlex.join(self.argv))}"
+        return f"{'confirmed' if self.plan else 'requested'}: zkboot {escape_unprintable(shlex.join(self.argv))}"
 
     def encoded(self) -> str:
         """Return the request as text without any character that is special to a shell.
@@ -74,11 +74,11 @@ def decoded(text: str) -> Request:
 
 def once(request: Request, run_dir: str, now: float, carry_out: Callable[[], Answer]) -> Answer:
     """Execute a request unless it has expired. A duplicate of the request waits for the first copy, and gets the same result."""
-    with files.unknown_on_error():
+    with files.os_errors_as_unknown_fact():
         os.makedirs(f"{run_dir}/requests", exist_ok=True)
         kept = os.fdopen(os.open(f"{run_dir}/requests/{request.id}", os.O_RDWR | os.O_CREAT, 0o600), "r+b", buffering=0)
     with kept:
-        with files.unknown_on_error():
+        with files.os_errors_as_unknown_fact():
             fcntl.flock(kept, fcntl.LOCK_EX)
             if stored := kept.read():
                 return _of_first_copy(stored)

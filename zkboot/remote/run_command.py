@@ -12,7 +12,7 @@ from botocore.exceptions import ClientError, ConnectionError, SSLError
 
 from zkboot.aws.credentials import Unusable
 from zkboot.aws.session import ATTEMPTS, Clients, asking, clients, code_of, is_passing, status_of
-from zkboot.errors import DONE, HALTED, USAGE, UnknownFact, ZkbootError, if_ended
+from zkboot.errors import EXIT_DONE, EXIT_HALTED, EXIT_USAGE, UnknownFact, ZkbootError, remaining_work_on_signal
 from zkboot.remote import reasons
 from zkboot.remote.request import LIFE, UNREADABLE, Answer, Request
 from zkboot.settings.keys import Settings
@@ -53,19 +53,19 @@ def run(settings: Settings, level: str, instance: str, request: Request, tell: C
     follow = f"`zkboot logs --cluster {settings.cluster} --instance {instance} --follow` shows whether it runs or has ended"
     if level == "look":
         follow = "it changes nothing, so you can run it again"
-    with if_ended(f"the command may go on at {instance}: {follow}"):
+    with remaining_work_on_signal(f"the command may go on at {instance}: {follow}"):
         try:
             answer = _await(agent, agent.send(level, request), level == "look", request, tell)
-            if answer.code != DONE and reasons.refuses_a_copy(answer.errors, agent.taken):
+            if answer.code != EXIT_DONE and reasons.refuses_a_copy(answer.errors, agent.taken):
                 raise UnknownFact("the request was sent twice, and the first copy's answer is lost")
         except (NoWay, UnknownFact) as error:
             if not agent.taken:
                 raise
-            first = f"{error.next_step}; then " if isinstance(error, UnknownFact) and error.lasts else ""
+            first = f"{error.next_step}; then " if isinstance(error, UnknownFact) and error.is_permanent else ""
             raise UnknownFact(f"the outcome on {instance} is unknown: {error.problem}", first + follow) from error
     if reasons.takes_no_requests(answer.errors):
         raise NoWay(TOO_OLD.format(instance))
-    if request.caller and answer.code == USAGE and answer.errors.startswith(f"zkboot: {UNREADABLE}"):  # nothing was done
+    if request.caller and answer.code == EXIT_USAGE and answer.errors.startswith(f"zkboot: {UNREADABLE}"):  # nothing was done
         return run(settings, level, instance, request._replace(caller=""), tell)
     return answer
 
@@ -102,7 +102,7 @@ class Agent:
                     self.taken += 1
                 if isinstance(cause, ClientError) and not is_passing(cause):
                     raise self._no_way(code_of(cause), document) or error from cause
-                if error.lasts or attempts == ATTEMPTS:
+                if error.is_permanent or attempts == ATTEMPTS:
                     raise
                 time.sleep(AGAIN * attempts)
             else:
@@ -165,7 +165,7 @@ def _await(agent: Agent, command: str, looks: bool, request: Request, tell: Call
                 if probed not in WAITS:
                     probe = ""
         except (NoWay, UnknownFact) as error:
-            if isinstance(error, UnknownFact) and error.lasts:
+            if isinstance(error, UnknownFact) and error.is_permanent:
                 raise
             trouble = error.problem
             continue
@@ -183,6 +183,6 @@ def _of_zkboot(answer: Answer) -> Answer:
     """
     last = answer.errors.strip().rpartition("\n")[2]
     spoke = answer.output.strip() or last.startswith(("zkboot: ", "{"))
-    if answer.code == DONE or (spoke and (answer.code <= HALTED or "ended by SIG" in last)):
+    if answer.code == EXIT_DONE or (spoke and (answer.code <= EXIT_HALTED or "ended by SIG" in last)):
         return answer
     raise UnknownFact(f"Run Command ended with exit code {answer.code} and no answer of zkboot" + (f" ({last})" if last else ""))

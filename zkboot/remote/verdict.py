@@ -9,7 +9,7 @@ from enum import StrEnum
 from itertools import takewhile
 from typing import Any
 
-from zkboot.errors import DONE, HALTED, WAITING, Halted, ZkbootError
+from zkboot.errors import EXIT_DONE, EXIT_HALTED, EXIT_WAITING, Halted, ZkbootError
 from zkboot.model import GenerationState, ReasonCode
 from zkboot.remote import reasons
 from zkboot.remote.facts import Facts, Member
@@ -56,7 +56,7 @@ class Health(StrEnum):
 
     @property
     def exit_code(self) -> int:
-        return {Health.HEALTHY: DONE, Health.HALTED: HALTED}.get(self, WAITING)
+        return {Health.HEALTHY: EXIT_DONE, Health.HALTED: EXIT_HALTED}.get(self, EXIT_WAITING)
 
 
 def health_of(metrics: Mapping[str, Any], desired: int, serving: int) -> Health:

@@ -7,7 +7,7 @@ from zkboot.errors import Halted, UnknownFact
 from zkboot.remote import verdict
 from zkboot.remote.facts import Facts
 from zkboot.remote.holdups import other_holdups
-from zkboot.text import span
+from zkboot.text import format_duration
 
 AGAIN = 10.0
 CONFIRMING = "all seems done, and is checked once more"
@@ -36,14 +36,14 @@ def wait(look: Callable[[], Facts], tell: Callable[[str], None], timeout: float)
             launching = [member.id for member in facts.members if member.is_launching][:MOST_HOLDUPS]
             logs = [f"`zkboot logs --instance {instance}` shows what {instance} does" for instance in launching]
             next_step = "; ".join([*logs, "wait again, or raise --timeout"])
-            raise UnknownFact(f"cluster {facts.cluster} is not done after {span(timeout)}: {left}", next_step)
+            raise UnknownFact(f"cluster {facts.cluster} is not done after {format_duration(timeout)}: {left}", next_step)
         tell(f"waiting: {left}")
         time.sleep(AGAIN)
         try:
             before = facts
             facts = look()
         except UnknownFact as error:
-            if error.lasts:
+            if error.is_permanent:
                 raise
             tell(f"waiting: {error}")
             continue

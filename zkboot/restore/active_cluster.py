@@ -25,7 +25,7 @@ from zkboot.backup.moved_marker import MovedMarker, MoveReason
 from zkboot.backup.repository import IMPORT_MODE, BackupRepository
 from zkboot.backup.restore_source import RestoreSource, parse_restore_source
 from zkboot.backup.verify import LogCallback
-from zkboot.errors import Damaged, Denied, UnknownFact, ZkbootError
+from zkboot.errors import AccessDenied, DamagedData, UnknownFact, ZkbootError
 from zkboot.model import ClusterRecord
 from zkboot.settings import forms
 from zkboot.settings.keys import Settings
@@ -96,7 +96,7 @@ def mark_inactive_cluster(
             if not _has_moved_to(source, own_id):  # `--clients-stay-here` may have run meanwhile, and it wins
                 return
         buckets.write_moved_marker(source.cluster_id, MovedMarker(own_id, zxid), log)
-    except (Damaged, Denied) as error:
+    except (DamagedData, AccessDenied) as error:
         raise NoEvidence(error.problem) from error
 
 

@@ -50,7 +50,7 @@ def export_datadir(
             yield block
 
     try:
-        if files.listing(folder):
+        if files.list_folder(folder):
             raise UsageError(f"{folder} is not empty: nothing was done", "name a new folder")
         try:
             with DataFileWriter(TargetFolders(staging, staging)) as writer:
@@ -60,8 +60,8 @@ def export_datadir(
                 )
             if snapshot:
                 acl_repair.add_missing_acl_lists(snapshot, f"{staging}/version-2", f"{staging}/version-2", largest_record)
-            files.write(f"{staging}/version-2/{INVENTORY_FILE}", _build_inventory(f"{staging}/version-2"))
-            files.rename(f"{staging}/version-2", f"{folder}/version-2")
+            files.write_atomically(f"{staging}/version-2/{INVENTORY_FILE}", _build_inventory(f"{staging}/version-2"))
+            files.rename_durably(f"{staging}/version-2", f"{folder}/version-2")
         finally:
             shutil.rmtree(staging, ignore_errors=True)
     except OSError as error:

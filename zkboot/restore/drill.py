@@ -18,7 +18,7 @@ from zkboot.backup.manifest import DIFFERS_SUFFIX, DRILLED_SUFFIX, VERIFIED_SUFF
 from zkboot.backup.repository import BackupRepository
 from zkboot.backup.sequence_verifier import require_compatible_settings
 from zkboot.backup.verify import LogCallback, format_size_and_rate
-from zkboot.errors import Damaged, UnknownFact, ZkbootError
+from zkboot.errors import DamagedData, UnknownFact, ZkbootError
 from zkboot.restore.file_writer import DataFileWriter, TargetFolders
 from zkboot.restore.scratch_server import InsufficientResources, ScratchServer, provision_scratch_server
 from zkboot.restore.stream_verifier import NO_STREAM, verify_stream
@@ -26,7 +26,7 @@ from zkboot.settings.loading import Settings
 from zkboot.steps import step
 from zkboot.stream import search
 from zkboot.stream.point_in_time import LATEST, RestoreChain
-from zkboot.text import readable, span
+from zkboot.text import escape_unprintable, format_duration
 from zkboot.zookeeper.data import acl_repair, startup_digest_check
 from zkboot.zookeeper.data.session_reset import EPOCHS_PER_GENERATION
 from zkboot.zookeeper.file_formats import data_files, tree_summary, txnlog
@@ -71,10 +71,10 @@ def run_drill(repository: BackupRepository, settings: Settings, manifest: Manife
         raise
     except ZkbootError as error:
         with suppress(OSError, UnknownFact):
-            files.write(failure_file, f"{repository.list_backups().listed_at} {error}")
+            files.write_atomically(failure_file, f"{repository.list_backups().listed_at} {error}")
         raise
     with suppress(OSError):
-        files.remove(failure_file)
+        files.remove_if_exists(failure_file)
 
 
 def read_last_failure(settings: Settings, last_passed_at: float) -> str:
@@ -141,7 +141,7 @@ def _drill_once(
     with provision_scratch_server(settings, manifest, stream_size) as server:
         try:
             unpack_seconds = extract_backup_timed(repository, manifest, server.data_dir)
-        except Damaged as damage:
+        except DamagedData as damage:
             repository.mark_damaged(manifest.name, node_name, damage)
             raise
         with step("mark verified"):
@@ -154,7 +154,7 @@ def _drill_once(
             expected_tree, loaded_tree, timings, lost_acls, mismatch_zxid = _start_server_and_check_tree(
                 server, manifest, last_zxid, unpack_seconds
             )
-        except Damaged as error:
+        except DamagedData as error:
             if chain is not None:
                 raise StreamDataMismatch(error) from error
             with step("mark drilled"):
@@ -165,7 +165,7 @@ def _drill_once(
             ) from error
     if lost_acls:
         for path in lost_acls:
-            log(f"lost ACL: {readable(path)}")
+            log(f"lost ACL: {escape_unprintable(path)}")
         raise LostAcls(
             f"the backup {manifest.name} can be restored, but {len(lost_acls)} znodes have lost their ACLs, so that only the super"
             f" user can use them: {_format_first_paths(lost_acls)}",
@@ -207,9 +207,9 @@ def _start_server_and_check_tree(server: ScratchServer, manifest: Manifest, last
     folder = f"{server.data_dir}/version-2"
     expected_tree = compute_expected_tree(server.data_dir)
     began = time.monotonic()
-    server.disk.rewind(max(manifest.epoch, last_zxid >> 32) + EPOCHS_PER_GENERATION)
+    server.disk.expire_sessions_and_skip_sequences(max(manifest.epoch, last_zxid >> 32) + EPOCHS_PER_GENERATION)
     unpack_seconds += time.monotonic() - began
-    with files.unknown_on_error():
+    with files.os_errors_as_unknown_fact():
         expected_tree, rewound_zxid = _apply_rewind_to_expected_tree(expected_tree, folder, last_zxid)
         (snapshot,) = data_files.list_data_files(folder, data_files.SNAPSHOT_PREFIX)
     with step("start scratch server"):
@@ -218,13 +218,13 @@ def _start_server_and_check_tree(server: ScratchServer, manifest: Manifest, last
     # The rewind has changed the tree, so its digest can no longer be the ensemble's. The server has compared them before that.
     loaded_tree = read_loaded_tree(manifest, server.data_dir, rewound_zxid)._replace(digest=None)
     require_equal_trees(manifest, expected_tree, loaded_tree, last_zxid)
-    with files.unknown_on_error():
+    with files.os_errors_as_unknown_fact():
         expected_acls = acl_repair.compute_expected_acls(snapshot, folder, rewound_zxid)
         findings = acl_repair.verify_loaded_acls(
             data_files.list_data_files(folder, data_files.SNAPSHOT_PREFIX)[-1].path, expected_acls
         )
         if findings.mismatched_paths:
-            raise Damaged(
+            raise DamagedData(
                 f"{manifest.name}: a server that starts from it has other ACLs than its files, for {len(findings.mismatched_paths)} znodes:"
                 f" {_format_first_paths(findings.mismatched_paths)}"
             )
@@ -254,13 +254,15 @@ def _apply_rewind_to_expected_tree(
 
 
 def _format_first_paths(paths: list[str]) -> str:
-    return ", ".join(map(readable, sorted(paths)[:MAX_PATHS_SHOWN])) + (" and others" if len(paths) > MAX_PATHS_SHOWN else "")
+    return ", ".join(map(escape_unprintable, sorted(paths)[:MAX_PATHS_SHOWN])) + (
+        " and others" if len(paths) > MAX_PATHS_SHOWN else ""
+    )
 
 
 def extract_backup_timed(repository: BackupRepository, manifest: Manifest, data_dir: str) -> float:
     """Extract the tarball's files below `data_dir`, and verify every byte. Return how many seconds that took."""
     began = time.monotonic()
-    with files.unknown_on_error(), DataFileWriter(TargetFolders(data_dir, data_dir)) as writer, step("unpack"):
+    with files.os_errors_as_unknown_fact(), DataFileWriter(TargetFolders(data_dir, data_dir)) as writer, step("unpack"):
         writer.extract_backup(manifest, repository.read_tarball(manifest.name), "unpacking", zlib)  # as gzip would
     return time.monotonic() - began
 
@@ -268,7 +270,7 @@ def extract_backup_timed(repository: BackupRepository, manifest: Manifest, data_
 def append_stream_timed(chain: RestoreChain, data_dir: str) -> float:
     """Write the stream's transactions as further logs. Return how many seconds that took."""
     began = time.monotonic()
-    with files.unknown_on_error(), DataFileWriter(TargetFolders(data_dir, data_dir)) as writer, step("add stream"):
+    with files.os_errors_as_unknown_fact(), DataFileWriter(TargetFolders(data_dir, data_dir)) as writer, step("add stream"):
         writer.write_blocks_as_logs(chain.stream.read_blocks(chain.spans, "adding"))
     return time.monotonic() - began
 
@@ -276,7 +278,7 @@ def append_stream_timed(chain: RestoreChain, data_dir: str) -> float:
 def compute_expected_tree(data_dir: str) -> tree_summary.TreeSummary:
     """Return the tree that a server should have, computed from the files that it starts from."""
     folder = f"{data_dir}/version-2"
-    with files.unknown_on_error():
+    with files.os_errors_as_unknown_fact():
         (snapshot,) = data_files.list_data_files(folder, data_files.SNAPSHOT_PREFIX)
         return tree_summary.summarize_snapshot_and_logs(
             snapshot.path,
@@ -290,10 +292,10 @@ def read_loaded_tree(manifest: Manifest, data_dir: str, last_zxid: int) -> tree_
 
     Raises Damaged if this snapshot does not end with `last_zxid`.
     """
-    with files.unknown_on_error():
+    with files.os_errors_as_unknown_fact():
         newest = data_files.list_data_files(f"{data_dir}/version-2", data_files.SNAPSHOT_PREFIX)[-1]
         if newest.zxid != last_zxid:
-            raise Damaged(f"{manifest.name}: a server that starts from it reaches 0x{newest.zxid:x}, not 0x{last_zxid:x}")
+            raise DamagedData(f"{manifest.name}: a server that starts from it reaches 0x{newest.zxid:x}, not 0x{last_zxid:x}")
         return tree_summary.summarize_snapshot(newest.path)
 
 
@@ -302,7 +304,7 @@ def require_equal_trees(
 ) -> None:
     """Raise Damaged if the two trees differ. A value that is missing on one side is not a difference."""
     if description := describe_tree_difference(expected_tree, loaded_tree):
-        raise Damaged(f"{manifest.name}: {description} (at 0x{last_zxid:x})")
+        raise DamagedData(f"{manifest.name}: {description} (at 0x{last_zxid:x})")
 
 
 def describe_tree_difference(expected_tree: tree_summary.TreeSummary, loaded_tree: tree_summary.TreeSummary) -> str:
@@ -333,5 +335,5 @@ def describe_passed_drill(
     )
     return (
         f"drilled {manifest.name}: a server started from it{stream_clause} holds {loaded_tree.znode_count} znodes, {digest}; restoring took"
-        f" {span(timings.total_seconds)} ({span(timings.start_seconds)} to start; {format_size_and_rate(manifest, timings.unpack_seconds)}), the data is {span(age_seconds)} old"
+        f" {format_duration(timings.total_seconds)} ({format_duration(timings.start_seconds)} to start; {format_size_and_rate(manifest, timings.unpack_seconds)}), the data is {format_duration(age_seconds)} old"
     )

@@ -4,9 +4,9 @@ If the cluster has a record, the restore is an intent, like the other commands o
 region or with a new bucket, `first_record` creates the cluster from the backup.
 """
 
-from zkboot.errors import DONE, FAILED
-from zkboot.loop.repeat import bootstrap
-from zkboot.loop.turn import Say, Turn
+from zkboot.errors import EXIT_DONE, EXIT_FAILED
+from zkboot.loop.cycle import CycleLogger, CycleResult
+from zkboot.loop.cycle_commands import bootstrap_node
 from zkboot.operator import commands
 from zkboot.record import store as records
 from zkboot.restore import first_record
@@ -15,15 +15,15 @@ from zkboot.settings.loading import Settings
 from zkboot.world import World
 
 
-def execute_restore_plan(world: World, settings: Settings, log: Say, plan: RestorePlan, replace_live: bool) -> int:
+def execute_restore_plan(world: World, settings: Settings, log: CycleLogger, plan: RestorePlan, replace_live: bool) -> int:
     """Restore the cluster as planned, and return the exit code.
 
     Raises Refused before anything was changed, and Halted if members do not stop in time. The caller marks the inactive cluster,
     makes the new generation's first backup, and then prints `plan.success_message`.
     """
-    last_cycle: list[Turn] = []
+    last_cycle: list[CycleResult] = []
 
-    def log_and_remember(cycle: Turn) -> None:
+    def log_and_remember(cycle: CycleResult) -> None:
         last_cycle[:] = [cycle]
         log(cycle)
 
@@ -31,12 +31,12 @@ def execute_restore_plan(world: World, settings: Settings, log: Say, plan: Resto
         exit_code = commands.replace(world, settings, log_and_remember, "restore", replace_live, plan.source)
     else:
         first_record.create_record_for_restore(world, settings, plan.source, plan.lossless)
-        exit_code = bootstrap(world, settings, log_and_remember)
-    if exit_code != DONE:
+        exit_code = bootstrap_node(world, settings, log_and_remember)
+    if exit_code != EXIT_DONE:
         return exit_code
-    stored = records.read(world.store, settings.cluster)
+    stored = records.read_record(world.store, settings.cluster)
     if stored is None or stored[0].source != plan.source:
         fallback = "the ensemble continues with the newest data of its members"
-        log(last_cycle[0]._replace(sentence=f"not restored: {plan.source_description} could not be used, and {fallback}"))
-        return FAILED
-    return DONE
+        log(last_cycle[0]._replace(message=f"not restored: {plan.source_description} could not be used, and {fallback}"))
+        return EXIT_FAILED
+    return EXIT_DONE

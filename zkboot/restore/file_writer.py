@@ -111,7 +111,7 @@ class DataFileWriter:
         if path != self._path:
             self._sync_and_close_file()
             folder = self._folders.log if path.startswith("version-2/log.") else self._folders.data
-            self._descriptor = files.create(f"{folder}/{path}")
+            self._descriptor = files.create_private_file(f"{folder}/{path}")
             self._path = path
         if len(self._pending_writes) == MAX_QUEUED_CHUNKS:
             self._pending_writes.popleft().result()
@@ -135,4 +135,4 @@ class DataFileWriter:
             self._descriptor = -1
             self._unsynced_bytes = 0
             for folder in dict.fromkeys(self._folders):
-                files.sync_folder(f"{folder}/version-2")
+                files.fsync_folder(f"{folder}/version-2")

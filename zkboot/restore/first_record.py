@@ -6,12 +6,12 @@ here. Its stream is then a folder that no other ensemble writes to, and no resto
 
 import uuid
 
-from zkboot.actions.seeding import LEAP, restoring
-from zkboot.actions.writing import own_claim, put_report
+from zkboot.actions.seeding import MAX_UNSEEN_GENERATIONS, build_restore_record
+from zkboot.actions.state_writes import build_own_claim, write_own_report
 from zkboot.backup.restore_source import parse_restore_source
-from zkboot.errors import Stale
-from zkboot.loop.memory import Notes
-from zkboot.loop.observe import Seen, observe
+from zkboot.errors import StaleState
+from zkboot.loop.fact_gathering import ObservedState, observe_cluster
+from zkboot.loop.node_state import NodeState
 from zkboot.model import (
     ClusterIdentity,
     ClusterRecord,
@@ -39,7 +39,7 @@ def create_record_for_restore(world: World, settings: Settings, source: str, los
     the cluster. Raises Refused before anything was changed.
     """
     preconditions.expect_no_pause(world, settings)
-    observation = observe(world, settings, Notes(world)).observation
+    observation = observe_cluster(world, settings, NodeState(world)).observation
     reports = ClusterView(observation).reports
     refusal = explain_why_creation_is_blocked(observation) or describe_nodes_with_data(world, observation, reports)
     if refusal:
@@ -48,13 +48,15 @@ def create_record_for_restore(world: World, settings: Settings, source: str, los
     for report in reports.values():
         reported = (report.identity, *(quarantined.identity for quarantined in report.archives))
         identities += [identity for identity in reported if identity is not None]
-    backup = world.backups.backup(source)
+    backup = world.backups.describe_backup(source)
     known_id = find_known_cluster_id(world, settings, identities)
     # No generation number may be used twice. An earlier restore under this id may have left its generation only in the copy
     # bucket. Another backup location may lack later generations, or may be read as it was before them. The highest generation
     # includes a margin for a bucket that cannot be read.
-    generation, epoch = world.backups.highest(known_id) if known_id else (0, 0)
-    unseen_generation = backup.identity.generation + LEAP if known_id and parse_restore_source(source).location else 0
+    generation, epoch = world.backups.find_highest_generation_and_epoch(known_id) if known_id else (0, 0)
+    unseen_generation = (
+        backup.identity.generation + MAX_UNSEEN_GENERATIONS if known_id and parse_restore_source(source).location else 0
+    )
     base_record = ClusterRecord(
         revision=max((report.revision for report in reports.values()), default=0),
         nonce="",
@@ -68,16 +70,18 @@ def create_record_for_restore(world: World, settings: Settings, source: str, los
         zk_epoch=epoch,
         members={},
     )
-    context = member_wakeup.context_for_command(world, settings, Seen(observation._replace(record=base_record), ""))
-    record = restoring(context._replace(decision=context.decision._replace(lossless=lossless)), backup, source)
+    context = member_wakeup.context_for_command(world, settings, ObservedState(observation._replace(record=base_record), ""))
+    record = build_restore_record(context._replace(decision=context.decision._replace(lossless=lossless)), backup, source)
     with step("report joining"):
-        put_report(world, settings, observation, ClusterView(observation), ReportedState.JOINING)
+        write_own_report(world, settings, observation, ClusterView(observation), ReportedState.JOINING)
     try:
         with step("begin"):
-            records.create(
-                world.store, settings.cluster, record._replace(members={settings.ensemble.id_offset + 1: own_claim(context, {})})
+            records.create_record(
+                world.store,
+                settings.cluster,
+                record._replace(members={settings.ensemble.id_offset + 1: build_own_claim(context, {})}),
             )
-    except Stale as error:
+    except StaleState as error:
         raise Refused(f"another node has just written the record: nothing was done; run the command again ({error})") from error
 
 
@@ -105,7 +109,7 @@ def describe_nodes_with_data(world: World, observation: Observation, reports: di
         return f"this node's disk is not empty ({observation.disk.state}): {advice}"
     if observation.disk.archives:
         return f"this node has an archive of earlier data: {advice}"
-    group = world.group.describe(frozenset({own_instance_id, *reports}))
+    group = world.group.describe_group(frozenset({own_instance_id, *reports}))
     living = {instance.id for instance in group.instances.values() if instance.state != "terminated"} - {own_instance_id}
     holders = [
         report
@@ -121,7 +125,7 @@ def describe_nodes_with_data(world: World, observation: Observation, reports: di
 
 def find_known_cluster_id(world: World, settings: Settings, identities: list[ClusterIdentity]) -> str | None:
     """Return the cluster id in the reports or in the cluster id marker; else None. Raises Refused if there are two ids."""
-    marker_id = world.store.secret(settings.aws.witness)
+    marker_id = world.store.get_secret(settings.aws.witness)
     known_ids = {identity.cluster_id for identity in identities} | ({marker_id} if marker_id else set())
     if len(known_ids) > 1:
         raise Refused(

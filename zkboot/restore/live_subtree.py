@@ -14,9 +14,9 @@ from kazoo import exceptions
 from kazoo.protocol.serialization import Create, Delete, SetData
 from kazoo.security import ACL, Id
 
-from zkboot.errors import Stale, ZkbootError
+from zkboot.errors import StaleState, ZkbootError
 from zkboot.restore.subtree_diff import CounterIncrement, ZnodeChange
-from zkboot.text import readable
+from zkboot.text import escape_unprintable
 from zkboot.zookeeper.file_formats import transactions
 from zkboot.zookeeper.file_formats.transactions import Acl
 from zkboot.zookeeper.file_formats.znode_tree import Stat, Znode
@@ -107,7 +107,7 @@ def require_unchanged(session: Session, changes: Sequence[ZnodeChange]) -> None:
                 or change.current is None
                 or (stat.czxid, stat.mzxid) != (change.current.stat.czxid, change.current.stat.mzxid)
             ):
-                raise Stale(f"{change.path} was changed by a client meanwhile")
+                raise StaleState(f"{change.path} was changed by a client meanwhile")
 
 
 def set_acls(session: Session, path: str, acls: Sequence[Acl], version: int) -> None:
@@ -116,7 +116,7 @@ def set_acls(session: Session, path: str, acls: Sequence[Acl], version: int) -> 
     try:
         session.await_result(session.client.set_acls_async(path, _to_kazoo_acls(acls), version))
     except (exceptions.BadVersionError, exceptions.NoNodeError) as error:
-        raise Stale(f"the ACLs of {path} were changed by a client meanwhile") from error
+        raise StaleState(f"the ACLs of {path} were changed by a client meanwhile") from error
 
 
 def commit_transaction(session: Session, changes: Sequence[ZnodeChange]) -> None:
@@ -129,13 +129,13 @@ def commit_transaction(session: Session, changes: Sequence[ZnodeChange]) -> None
     paths = (change.path for change in changes for _ in range(2 if isinstance(change, CounterIncrement) else 1))
     for path, code in zip(paths, errors, strict=False):
         if code != exceptions.RolledBackError.code:
-            raise _translate_error_code(readable(path), code)
+            raise _translate_error_code(escape_unprintable(path), code)
 
 
 def _translate_error_code(path: str, code: int) -> ZkbootError:
     error = exceptions.EXCEPTIONS.get(code)
     if error in TRANSIENT_ERRORS:
-        return Stale(f"{path} {TRANSIENT_ERRORS[error]}")
+        return StaleState(f"{path} {TRANSIENT_ERRORS[error]}")
     cause, next_step = PERMANENT_ERRORS.get(error, (f"of ZooKeeper's error {code}", "see the leader's log"))
     error_class = OverQuota if error is exceptions.QuotaExceededError else ZkbootError
     return error_class(f"the ensemble refuses to write {path}, because {cause}", next_step)

@@ -6,13 +6,13 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from zkboot import files
-from zkboot.actions.seeding import LEAP
+from zkboot.actions.seeding import MAX_UNSEEN_GENERATIONS
 from zkboot.aws import places
 from zkboot.backup import catalogue, moved_marker, progress
 from zkboot.backup.repository import BackupRepository
 from zkboot.backup.restore_source import RestoreSource, parse_restore_source
 from zkboot.backup.verify import LogCallback
-from zkboot.errors import Damaged, UnknownFact, ZkbootError
+from zkboot.errors import DamagedData, UnknownFact, ZkbootError
 from zkboot.model import BackupSummary, ClusterIdentity, ClusterRecord, GenerationOrigin, Report
 from zkboot.restore import active_cluster, leftover_backups, seed_files
 from zkboot.restore.seed_files import summarize_backup, summarize_backup_with_stream
@@ -24,12 +24,12 @@ from zkboot.stream.lineage_markers import LineageMarker
 from zkboot.stream.point_in_time import LATEST, RestoreChain
 from zkboot.stream.replay import DamagedStream
 from zkboot.stream.search import NoBackupBeforeRestorePoint
-from zkboot.text import span
+from zkboot.text import format_duration
 from zkboot.zookeeper.data.session_reset import EPOCHS_PER_GENERATION
 
 # The margin of generations for a bucket that cannot be read. An earlier restore may have skipped generations there, and its
 # cluster may have begun more since.
-UNREADABLE_BUCKET_GENERATIONS = 2 * LEAP
+UNREADABLE_BUCKET_GENERATIONS = 2 * MAX_UNSEEN_GENERATIONS
 
 
 class NodeBackups:
@@ -44,17 +44,17 @@ class NodeBackups:
 
     # What the buckets have
 
-    def traces(self) -> str:
+    def describe_existing_backups(self) -> str:
         return leftover_backups.describe_leftover_backups(self._buckets, self._settings)
 
-    def newest(self, cluster_id: str) -> BackupSummary | None:
+    def find_newest_restorable(self, cluster_id: str) -> BackupSummary | None:
         return find_newest_restorable(self._primary, cluster_id)
 
-    def reaching(self, cluster_id: str, zxid: int) -> BackupSummary | None:
+    def find_restorable_ending_at(self, cluster_id: str, zxid: int) -> BackupSummary | None:
         chain = log_tails.find_chain_through_log_tails(self._primary, cluster_id, zxid)
         return summarize_chain(chain) if chain is not None and chain.cluster_id == cluster_id else None
 
-    def better_copy(self, cluster_id: str, zxid: int) -> str:
+    def suggest_copy_bucket_restore(self, cluster_id: str, zxid: int) -> str:
         copy = self._buckets.copy
         if copy is None:
             return ""
@@ -65,10 +65,10 @@ class NodeBackups:
             return f"{command} may bring newer data, once the copy can be read ({error.problem})"
         if newest is None or newest.zxid <= zxid:
             return ""
-        age = "" if newest.age is None else f", {span(newest.age)} old"
+        age = "" if newest.age is None else f", {format_duration(newest.age)} old"
         return f"{command} goes back to {newest.zxid:#x}{age}: the copy has the newest data"
 
-    def copy_ahead(self, cluster_id: str, zxid: int) -> BackupSummary | None:
+    def find_newer_in_copy_bucket(self, cluster_id: str, zxid: int) -> BackupSummary | None:
         copy = self._buckets.copy
         if copy is None:
             return None
@@ -85,7 +85,7 @@ class NodeBackups:
             _write_cached_backup(cache_path, ahead)
         return ahead
 
-    def highest(self, cluster_id: str) -> tuple[int, int]:
+    def find_highest_generation_and_epoch(self, cluster_id: str) -> tuple[int, int]:
         used = [(0, 0)]  # pairs of a generation and an epoch
         leap = 0
         for repository in self._buckets.repositories:
@@ -103,7 +103,7 @@ class NodeBackups:
         generations, epochs = zip(*used, strict=True)
         return max(generations) + leap, max(epochs) + leap * EPOCHS_PER_GENERATION
 
-    def moved(self, cluster_id: str) -> str:
+    def describe_move(self, cluster_id: str) -> str:
         state_dir = self._settings.node.state_dir
         warning = ""
         with suppress(OSError):
@@ -115,7 +115,7 @@ class NodeBackups:
 
     # A new generation
 
-    def begin(self, identity: ClusterIdentity, origin: GenerationOrigin, source: str) -> None:
+    def write_lineage(self, identity: ClusterIdentity, origin: GenerationOrigin, source: str) -> None:
         if origin.parent is not None:
             parsed_source = parse_restore_source(source)
             adopted = parsed_source.backup_name if not origin.parent and parsed_source.prefix == self._primary.prefix else ""
@@ -123,30 +123,30 @@ class NodeBackups:
                 identity.cluster_id, LineageMarker(identity.generation, origin.zxid, origin.parent, adopted)
             )
 
-    def backup(self, source: str) -> BackupSummary:
+    def describe_backup(self, source: str) -> BackupSummary:
         parsed_source = parse_restore_source(source)
         return seed_files.resolve_source(self._open_source_repository(parsed_source), parsed_source).summary
 
-    def unpack(
-        self, source: str, name: str, identity: ClusterIdentity, server_id: int, tell: LogCallback, keep: Callable[[], None]
+    def download_to_quarantine(
+        self, source: str, name: str, identity: ClusterIdentity, server_id: int, log: LogCallback, keep_alive: Callable[[], None]
     ) -> None:
         parsed_source = parse_restore_source(source)
         is_own_prefix = parsed_source.prefix == self._primary.prefix  # this node must not write under another cluster's prefix
         try:
-            with progress.call_on_progress(keep):
+            with progress.call_on_progress(keep_alive):
                 resolved = seed_files.resolve_source(self._open_source_repository(parsed_source), parsed_source)
-                seed_files.unpack(resolved, self._settings, name, identity, server_id, tell)
+                seed_files.unpack(resolved, self._settings, name, identity, server_id, log)
         except DamagedStream as damage:
             if is_own_prefix:
                 damage.mark_segments_damaged(self._primary)
             raise
-        except Damaged as damage:
+        except DamagedData as damage:
             if is_own_prefix:
                 self._primary.mark_damaged(parsed_source.backup_name, os.uname().nodename, damage)
             raise
 
-    def announce(self, record: ClusterRecord, now: float, tell: LogCallback) -> None:
-        active_cluster.mark_inactive_cluster(self._buckets, self._settings, record, now, tell)
+    def write_move_marker(self, record: ClusterRecord, now: float, log: LogCallback) -> None:
+        active_cluster.mark_inactive_cluster(self._buckets, self._settings, record, now, log)
 
     def _open_source_repository(self, source: RestoreSource) -> BackupRepository:
         if source.location:
@@ -155,15 +155,15 @@ class NodeBackups:
 
     # A shutdown
 
-    def send_rest(self, identity: ClusterIdentity, server_id: int, zxid: int) -> None:
+    def upload_log_tail(self, identity: ClusterIdentity, server_id: int, zxid: int) -> None:
         self._buckets.upload_log_tail(self._open_log_reader(), identity, server_id, zxid)
 
-    def hand_over(self, report: Report) -> None:
+    def publish_shutdown_report(self, report: Report) -> None:
         self._buckets.publish_shutdown_report(self._open_log_reader, report)
 
-    def last(self, tell: LogCallback, keep: Callable[[], None]) -> None:
-        with progress.call_on_progress(keep):
-            self._back_up(tell)
+    def make_final_backup(self, log: LogCallback, keep_alive: Callable[[], None]) -> None:
+        with progress.call_on_progress(keep_alive):
+            self._back_up(log)
 
     def _open_log_reader(self) -> CommittedLogReader:
         """Return a reader of the server's transaction logs. The simulation overrides this method."""
@@ -191,7 +191,7 @@ def find_newest_with_writes_after(repository: BackupRepository, cluster_id: str,
         if newest and newest.stream_read_error:
             raise UnknownFact(newest.stream_read_error)
         return None
-    with suppress(Damaged, NoBackupBeforeRestorePoint):  # transactions that cannot be examined count as writes
+    with suppress(DamagedData, NoBackupBeforeRestorePoint):  # transactions that cannot be examined count as writes
         chain = search.find_restore_chain(repository, LATEST, cluster_id)
         spans = chain.stream.find_gapless_spans_between(zxid, newest.zxid)
         if spans is not None and not any(record.changes_tree for record in chain.stream.read_records(spans)):
@@ -202,7 +202,7 @@ def find_newest_with_writes_after(repository: BackupRepository, cluster_id: str,
 def _write_cached_backup(path: str, backup: BackupSummary) -> None:
     with suppress(OSError):
         files.make_folder(os.path.dirname(path))
-        files.write(path, json.dumps([backup.name, *backup.identity, backup.epoch, backup.zxid]))
+        files.write_atomically(path, json.dumps([backup.name, *backup.identity, backup.epoch, backup.zxid]))
 
 
 def _read_cached_backup(path: str) -> BackupSummary | None:

@@ -9,7 +9,7 @@ from zkboot.backup import progress, tarball
 from zkboot.backup.gzip_stream import FAST_ZLIB
 from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import BackupRepository
-from zkboot.errors import Damaged
+from zkboot.errors import DamagedData
 from zkboot.stream import point_in_time
 from zkboot.zookeeper.file_formats import data_files, log_blocks
 from zkboot.zookeeper.file_formats.transactions import decode_effect
@@ -37,7 +37,7 @@ def with_latest_child_counters(chain: point_in_time.RestoreChain, tree: dict[str
     continuations = (
         chain.stream.find_spans_between(chain.last_zxid, end_zxid) for end_zxid in reversed(generation_ends.values())
     )
-    with suppress(Damaged):
+    with suppress(DamagedData):
         later_spans = next(filter(None, continuations), ())
         for block in chain.stream.read_blocks(later_spans):
             for record in block.find_records_containing([path.encode()]):

@@ -12,7 +12,7 @@ from zkboot.backup.restore_source import parse_restore_source
 from zkboot.backup.sequence_verifier import require_compatible_settings
 from zkboot.backup.verify import LogCallback, verify_and_mark_backup
 from zkboot.errors import UnknownFact, UsageError
-from zkboot.loop.turn import plan
+from zkboot.loop.cycle import plan_cycle
 from zkboot.model import BackupSummary, ClusterIdentity, ClusterRecord, GenerationState
 from zkboot.operator.preconditions import Refused
 from zkboot.record import store as records
@@ -39,10 +39,10 @@ def plan_restore(
     """
     # Decide whose data is restored.
     listing = repository.list_backups()
-    record, _ = records.read(world.store, settings.cluster) or (None, "")
-    own_cluster_id = record.cluster_id if record else world.store.secret(settings.aws.witness)
+    record, _ = records.read_record(world.store, settings.cluster) or (None, "")
+    own_cluster_id = record.cluster_id if record else world.store.get_secret(settings.aws.witness)
     # After a rehearsal, this cluster's id is the rehearsal's. So its backups are preferred only if nothing points to another id.
-    may_want_other_cluster = request.allow_other_cluster or (own_cluster_id and world.backups.moved(own_cluster_id))
+    may_want_other_cluster = request.allow_other_cluster or (own_cluster_id and world.backups.describe_move(own_cluster_id))
     preferred_id = None if may_want_other_cluster else own_cluster_id
     backup = source_selection.select_backup(repository, listing, request, preferred_id, os.uname().nodename)
     cluster_id = source_selection.decide_source_cluster_id(repository, settings, request, backup[1], own_cluster_id)
@@ -82,7 +82,7 @@ def plan_restore(
         if copy_warning:
             warning = ". ".join(filter(None, (warning, copy_warning)))
             # Only the question shows the advice. After the restore, its command would replace a cluster that takes writes.
-            advice = world.backups.better_copy(cluster_id, last_zxid) or advice
+            advice = world.backups.suggest_copy_bucket_restore(cluster_id, last_zxid) or advice
     return plans.RestorePlan(
         source=str(chain.to_source(str(repository.location) if repository.read_only else repository.prefix)),
         manifest=manifest,
@@ -104,7 +104,7 @@ def decide_restore_point(world: World, request: plans.RestoreRequest, record: Cl
     if request.before and not request.wants_latest:
         return request.before
     if record and request.confirmed_end == LATEST:
-        return find_interrupted_restore_point(record, world.metadata.me().instance_id)
+        return find_interrupted_restore_point(record, world.metadata.get_instance_identity().instance_id)
     return request.confirmed_end
 
 
@@ -152,7 +152,7 @@ def extend_with_log_tails(
     if restore_point.zxid is not None:
         last_zxid = restore_point.zxid - 1
     else:
-        observation = plan(world, settings).observation
+        observation = plan_cycle(world, settings).observation
         last_zxid = observation.backup.zxid if observation and isinstance(observation.backup, BackupSummary) else 0
     if last_zxid <= chain.last_zxid:
         return chain
@@ -210,7 +210,7 @@ def verify_chain_and_capacity(
 def describe_later_writes_in_copy(world: World, cluster_id: str, last_zxid: int) -> str:
     """Return a warning if the copy bucket has writes after `last_zxid`, or cannot be read; else ""."""
     try:
-        newer = world.backups.copy_ahead(cluster_id, last_zxid)
+        newer = world.backups.find_newer_in_copy_bucket(cluster_id, last_zxid)
     except UnknownFact as error:
         return f"It is unknown whether the copy has later writes ({error.problem})"
     return f"The copy has later writes, up to {newer.zxid:#x}, which this restore leaves out" if newer else ""

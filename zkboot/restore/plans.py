@@ -4,7 +4,7 @@ from typing import NamedTuple
 
 from zkboot.backup.manifest import Manifest
 from zkboot.stream.point_in_time import LATEST, RestorePoint
-from zkboot.text import instant_in_ms, mib, span
+from zkboot.text import format_duration, format_size, format_time_with_ms
 
 
 class RestoreRequest(NamedTuple):
@@ -43,10 +43,12 @@ class RestorePlan(NamedTuple):
         """The words that name the backup and the stream, with their age."""
         quorum_caveat = "" if self.had_all_writes else ", made without a quorum: other nodes may have had newer data"
         drill_caveat = "; in its drill, the data differed from the ensemble's" if self.failed_drill else ""
-        details = f"{mib(self.manifest.uncompressed_bytes)}, of cluster {self.manifest.cluster_id}{quorum_caveat}{drill_caveat}"
+        details = (
+            f"{format_size(self.manifest.uncompressed_bytes)}, of cluster {self.manifest.cluster_id}{quorum_caveat}{drill_caveat}"
+        )
         if self.last_zxid == self.manifest.last:
-            return f"backup {self.manifest.name} ({span(self.age_seconds)} old, {details})"
-        return f"backup {self.manifest.name} ({details}) and the stream after it, as of {span(self.age_seconds)} ago"
+            return f"backup {self.manifest.name} ({format_duration(self.age_seconds)} old, {details})"
+        return f"backup {self.manifest.name} ({details}) and the stream after it, as of {format_duration(self.age_seconds)} ago"
 
     @property
     def restore_point_description(self) -> str:
@@ -54,7 +56,7 @@ class RestorePlan(NamedTuple):
         return (
             f"0x{self.last_zxid:x}"
             if self.last_timestamp is None
-            else f"0x{self.last_zxid:x} of {instant_in_ms(self.last_timestamp)}"
+            else f"0x{self.last_zxid:x} of {format_time_with_ms(self.last_timestamp)}"
         )
 
     @property

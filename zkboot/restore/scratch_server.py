@@ -19,7 +19,7 @@ from zkboot.model import Mode
 from zkboot.restore.stream_verifier import NO_STREAM, StreamSize
 from zkboot.settings import sizing
 from zkboot.settings.loading import Settings
-from zkboot.text import mib
+from zkboot.text import format_size
 from zkboot.zookeeper.config import dynamic_config, zoo_cfg
 from zkboot.zookeeper.disk import NodeDisk
 from zkboot.zookeeper.process import server_service
@@ -85,12 +85,12 @@ class ScratchServer:
         began = time.monotonic()
         self.disk.prepare_snapshots_for_start()
         self.port = _find_free_port()
-        with files.unknown_on_error():
+        with files.os_errors_as_unknown_fact():
             files.make_folder(self._settings.node.conf_dir)
             member_settings = zoo_cfg.extra_properties_with_defaults(self._settings.zookeeper)
             lines = (f"{key}={value}\n" for key, value in member_settings.items() if key in INHERITED_SETTINGS)
             cfg = ZOO_CFG_TEMPLATE.format(data=self.data_dir, port=self.port, address=LOOPBACK) + "".join(lines)
-            files.write(dynamic_config.zoo_cfg_path(self._settings.node.conf_dir), cfg)
+            files.write_atomically(dynamic_config.zoo_cfg_path(self._settings.node.conf_dir), cfg)
             size = sum(entry.stat().st_size for entry in os.scandir(f"{self.data_dir}/version-2"))
         self._service.start()
         deadline = began + self._settings.timing.start_limit + size / sizing.SLOWEST_TRANSFER
@@ -112,13 +112,13 @@ class ScratchServer:
 
     def remove(self) -> None:
         """Stop the server and remove its folder. It is no error if there is no such folder. Raises UnknownFact."""
-        with files.unknown_on_error():
+        with files.os_errors_as_unknown_fact():
             if files.exists(self.folder):
                 self._service.stop()
                 shutil.rmtree(self.folder)
 
     def _read_last_error_lines(self) -> str:
-        with files.unknown_on_error():
+        with files.os_errors_as_unknown_fact():
             lines = (files.read_text(f"{self.folder}/zookeeper.log") or "").splitlines()
         error_lines = [line for line in lines if "ERROR" in line or "Exception" in line or "Error" in line]
         return " | ".join((error_lines or lines)[-ERROR_LOG_LINES:]) or "it said nothing"
@@ -169,18 +169,18 @@ def compute_heap_for_files(settings: Settings, size: int, paths: Iterable[str], 
 
 def require_memory_and_disk(settings: Settings, manifest: Manifest, heap_bytes: int, stream_bytes: int = 0) -> None:
     """Raise InsufficientResources if memory or disk space are too short for the drill."""
-    with files.unknown_on_error():
+    with files.os_errors_as_unknown_fact():
         available = sizing.available_memory()
         free = shutil.disk_usage(settings.node.state_dir).free
     if available < heap_bytes + JVM_OVERHEAD_BYTES:
         raise InsufficientResources(
-            f"no drill here: the scratch server needs {mib(heap_bytes + JVM_OVERHEAD_BYTES)} of memory, {mib(available)} are available;"
+            f"no drill here: the scratch server needs {format_size(heap_bytes + JVM_OVERHEAD_BYTES)} of memory, {format_size(available)} are available;"
             f" try another node, or zkboot verify {manifest.name} without --drill"
         )
     needed = 2 * manifest.uncompressed_bytes + stream_bytes + DISK_HEADROOM_BYTES
     if free < needed:
         raise InsufficientResources(
-            f"no drill here: it needs {mib(needed)} of disk, {settings.node.state_dir} has {mib(free)} free;"
+            f"no drill here: it needs {format_size(needed)} of disk, {settings.node.state_dir} has {format_size(free)} free;"
             f" try another node, or --set node.state_dir=... of a larger one"
         )
 

@@ -14,13 +14,13 @@ from zkboot.backup.repository import BackupRepository
 from zkboot.backup.restore_source import RestoreSource
 from zkboot.backup.sequence_verifier import require_compatible_settings
 from zkboot.backup.verify import LogCallback, format_size_and_rate
-from zkboot.errors import HALTED, Halted, NoRoom
+from zkboot.errors import EXIT_HALTED, Halted, NotEnoughDiskSpace
 from zkboot.model import BackupSummary, ClusterIdentity, QuarantineEntry
 from zkboot.restore.file_writer import DataFileWriter, TargetFolders
 from zkboot.settings.loading import Settings
 from zkboot.stream import replay
 from zkboot.stream.replay import Stream
-from zkboot.text import mib, span
+from zkboot.text import format_duration, format_size
 from zkboot.zookeeper.data.generation_file import GenerationFile
 from zkboot.zookeeper.data.quarantine import Quarantine
 from zkboot.zookeeper.data.snapshot_verifier import SnapshotVerifier
@@ -30,10 +30,10 @@ OVERSIZED_STREAM_FILE = "too-large"  # in node.run_dir: the size of a stream tha
 DISK_HEADROOM_BYTES = 128 << 20  # a server preallocates its logs in steps of 64 MiB
 
 
-class SeedDiskTooSmall(NoRoom, Halted):
+class SeedDiskTooSmall(NotEnoughDiskSpace, Halted):
     """The seed's disk is too small for the restore. Waiting does not help."""
 
-    exit_code = HALTED
+    exit_code = EXIT_HALTED
 
 
 class ResolvedSource(NamedTuple):
@@ -82,7 +82,7 @@ def unpack(
     manifest = resolved.manifest
     backup = resolved.summary
     try:
-        with files.unknown_on_error():
+        with files.os_errors_as_unknown_fact():
             data_folder, log_folder = quarantine_folder.create_empty_entry_folders(quarantine_name)
             require_compatible_settings(manifest, settings)
             require_disk_space(manifest, settings, _read_oversized_stream_bytes(resolved, settings))
@@ -94,7 +94,7 @@ def unpack(
             except BaseException as error:
                 quarantine_folder.create_empty_entry_folders(quarantine_name)
                 if isinstance(error, OSError) and error.errno in (errno.ENOSPC, errno.EDQUOT):
-                    raise NoRoom(
+                    raise NotEnoughDiskSpace(
                         describe_disk_shortage(manifest, settings, _read_oversized_stream_bytes(resolved, settings))
                     ) from error
                 raise
@@ -104,7 +104,7 @@ def unpack(
                 )
             GenerationFile(identity, server_id, seeded=True).write(data_folder)
             quarantine_folder.mark_entry_complete(QuarantineEntry(quarantine_name, backup.identity, backup.epoch, backup.zxid))
-    except NoRoom as shortage:
+    except NotEnoughDiskSpace as shortage:
         next_step = (
             "the restore then continues, unless it has been given up: if the members still have their former data, that may"
             " serve again after timing.start_limit. In that case run zkboot restore again"
@@ -117,7 +117,7 @@ def _write_backup(resolved: ResolvedSource, writer: DataFileWriter, log: LogCall
     name = manifest.name
     began = time.monotonic()
     log(
-        f"restoring {name}: an archive of {mib(manifest.size)}, {mib(manifest.uncompressed_bytes)} in {len(manifest.files)} files"
+        f"restoring {name}: an archive of {format_size(manifest.size)}, {format_size(manifest.uncompressed_bytes)} in {len(manifest.files)} files"
     )
     snapshot = writer.extract_backup(manifest, resolved.repository.read_tarball(name), "restoring")
     log(
@@ -137,10 +137,10 @@ def _write_stream(resolved: ResolvedSource, settings: Settings, writer: DataFile
     size = writer.write_blocks_as_logs(lineage_stream.read_blocks(spans, "adding"), max_bytes)
     if size > max_bytes:
         files.make_folder(settings.node.run_dir)
-        files.write(f"{settings.node.run_dir}/{OVERSIZED_STREAM_FILE}", f"{size} {resolved.source}")
+        files.write_atomically(f"{settings.node.run_dir}/{OVERSIZED_STREAM_FILE}", f"{size} {resolved.source}")
         raise OSError(errno.ENOSPC, "the stream does not fit")
     count = sum(part.last_zxid - part.after_zxid for part in spans)
-    log(f"the stream is whole: {count} transactions, up to 0x{last_zxid:x}, in {span(time.monotonic() - began)}")
+    log(f"the stream is whole: {count} transactions, up to 0x{last_zxid:x}, in {format_duration(time.monotonic() - began)}")
 
 
 def _read_oversized_stream_bytes(resolved: ResolvedSource, settings: Settings) -> int:
@@ -174,16 +174,16 @@ def summarize_backup(manifest: Manifest, age_seconds: float | None) -> BackupSum
 
 def require_disk_space(manifest: Manifest, settings: Settings, stream_bytes: int = 0) -> None:
     """Raise NoRoom unless the disks have room for the backup's files and for `stream_bytes` of later logs. Raises UnknownFact."""
-    with files.unknown_on_error():
+    with files.os_errors_as_unknown_fact():
         for folder, needed in compute_needed_bytes_by_disk(manifest, settings, stream_bytes).items():
-            if files.room(folder) < needed:
-                raise NoRoom(describe_disk_shortage(manifest, settings, stream_bytes))
+            if files.free_bytes(folder) < needed:
+                raise NotEnoughDiskSpace(describe_disk_shortage(manifest, settings, stream_bytes))
 
 
 def measure_free_bytes_for_stream(manifest: Manifest, settings: Settings) -> int:
     """Return the bytes that the disk of the logs has left besides the backup. Raises OSError."""
     *_, (folder, needed) = compute_needed_bytes_by_disk(manifest, settings).items()
-    return files.room(folder) - needed
+    return files.free_bytes(folder) - needed
 
 
 def compute_needed_bytes_by_disk(manifest: Manifest, settings: Settings, stream_bytes: int = 0) -> dict[str, int]:
@@ -206,7 +206,9 @@ def compute_needed_bytes_by_disk(manifest: Manifest, settings: Settings, stream_
 def describe_disk_shortage(manifest: Manifest, settings: Settings, stream_bytes: int = 0) -> str:
     """Return the message for a full disk: how much space is needed on which disk, and what to do."""
     needed = compute_needed_bytes_by_disk(manifest, settings, stream_bytes).items()
-    lines = [f"{mib(size)} in {folder}, where {mib(files.room(folder))} are free" for folder, size in needed]
+    lines = [
+        f"{format_size(size)} in {folder}, where {format_size(files.free_bytes(folder))} are free" for folder, size in needed
+    ]
     return (
         f"the backup {manifest.name} cannot be restored here: it needs {' and '.join(lines)}. The data on the disk is unchanged."
         f" Enlarge the volume, or delete earlier data from {os.path.dirname(settings.node.data_dir)}/archive"

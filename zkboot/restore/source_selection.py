@@ -12,7 +12,7 @@ from zkboot.restore.plans import RestoreRequest
 from zkboot.settings.loading import Settings
 from zkboot.stream import replay
 from zkboot.stream.point_in_time import LATEST
-from zkboot.text import readable
+from zkboot.text import escape_unprintable
 from zkboot.world import World
 
 
@@ -66,8 +66,8 @@ def decide_source_cluster_id(
 
 def read_own_cluster_id(world: World, settings: Settings) -> str | None:
     """Return this cluster's id, from the cluster record or the cluster id marker; None if no cluster has existed here."""
-    stored = records.read(world.store, settings.cluster)
-    return stored[0].cluster_id if stored else world.store.secret(settings.aws.witness)
+    stored = records.read_record(world.store, settings.cluster)
+    return stored[0].cluster_id if stored else world.store.get_secret(settings.aws.witness)
 
 
 def find_default_cluster_id(world: World, repository: BackupRepository, settings: Settings) -> str:
@@ -119,11 +119,11 @@ def describe_cluster_choices(repository: BackupRepository, backups: Mapping[str,
     for cluster_id in sorted(backups, key=rank_cluster):
         newest = backups[cluster_id][0]
         oldest = backups[cluster_id][-1]
-        maker = readable(f"{newest.instance_id} in {newest.region}" if newest.region else newest.instance_id)
+        maker = escape_unprintable(f"{newest.instance_id} in {newest.region}" if newest.region else newest.instance_id)
         facts = f"its newest backup is {newest.name}, made by {maker}; its oldest is {oldest.name}"
         if marker := markers[cluster_id]:
             facts = f"{marker}; {facts}"
-        yield f"`--of {readable(cluster_id)}` ({facts})"
+        yield f"`--of {escape_unprintable(cluster_id)}` ({facts})"
 
 
 def describe_foreign_backup(manifest: Manifest, cluster: str, own_cluster_id: str | None) -> str:

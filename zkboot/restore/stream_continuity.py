@@ -6,13 +6,13 @@ from typing import NamedTuple
 from zkboot.backup.catalogue import Catalogue
 from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import BackupRepository
-from zkboot.errors import Damaged
+from zkboot.errors import DamagedData
 from zkboot.model import ClusterIdentity
 from zkboot.stream import replay, segments
 from zkboot.stream.point_in_time import describe_gap
 from zkboot.stream.search import UPLOAD_GRACE_SECONDS
 from zkboot.stream.segments import Segment
-from zkboot.text import span
+from zkboot.text import format_duration
 
 SIZE_SAMPLE_SEGMENTS = 8  # segments that are read to estimate the size of many
 STALE_AFTER_SECONDS = 600.0  # each voter uploads at least an empty segment each minute
@@ -33,7 +33,7 @@ class StreamExtent(NamedTuple):
         if self.age_seconds is None:
             return f"the stream has nothing after 0x{self.last_zxid:x}"
         return (
-            f"the stream ends at 0x{self.last_zxid:x}, {span(self.age_seconds)} ago"
+            f"the stream ends at 0x{self.last_zxid:x}, {format_duration(self.age_seconds)} ago"
             if self.age_seconds > STALE_AFTER_SECONDS
             else ""
         )
@@ -41,7 +41,7 @@ class StreamExtent(NamedTuple):
     def format_status_line(self) -> str:
         if self.gap_reason:
             return f"{self.gap_reason}: a new backup is due"
-        return f"the stream goes on from the newest verified one to 0x{self.last_zxid:x}, {span(self.age_seconds or 0.0)} ago"
+        return f"the stream goes on from the newest verified one to 0x{self.last_zxid:x}, {format_duration(self.age_seconds or 0.0)} ago"
 
 
 def find_extent_after_newest_backup(repository: BackupRepository, listing: Catalogue) -> StreamExtent | None:
@@ -54,7 +54,7 @@ def find_extent_after_newest_backup(repository: BackupRepository, listing: Catal
         return None
     try:
         manifest = repository.read_manifest(newest.name)
-    except Damaged:
+    except DamagedData:
         return None
     identity = ClusterIdentity(manifest.cluster_id, manifest.generation)
     return read_stream_extent(repository, identity, manifest.last)

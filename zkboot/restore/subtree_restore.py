@@ -12,14 +12,14 @@ from typing import NamedTuple
 
 from zkboot.backup import progress
 from zkboot.backup.repository import BackupRepository
-from zkboot.errors import Ended, Stale, UnknownFact, UsageError, ZkbootError
+from zkboot.errors import EndedBySignal, StaleState, UnknownFact, UsageError, ZkbootError
 from zkboot.operator.preconditions import Refused
 from zkboot.record import store as records
 from zkboot.restore import live_subtree, past_znodes, restore_point_parser, subtree_diff
 from zkboot.restore.subtree_diff import AclChange, CounterIncrement, SubtreePlan, ZnodeChange, ZnodesByPath
 from zkboot.settings.loading import Settings
 from zkboot.stream import search
-from zkboot.text import for_shell, instant, mib, readable
+from zkboot.text import escape_unprintable, format_size, format_time, quote_for_shell
 from zkboot.world import World
 from zkboot.zookeeper.file_formats.znode_tree import Znode, parse_znode_path
 from zkboot.zookeeper.protocol import client_session
@@ -52,16 +52,16 @@ class LiveEnsemble(NamedTuple):
 
     @classmethod
     def from_settings(cls, world: World, settings: Settings) -> "LiveEnsemble":
-        password = world.store.secret(settings.aws.secret)
+        password = world.store.get_secret(settings.aws.secret)
         if password is None:
             raise ZkbootError(
                 f"the parameter {settings.aws.secret} is missing in SSM; without it zkboot cannot write every znode"
             )
-        address = world.metadata.me().address
+        address = world.metadata.get_instance_identity().address
         zookeeper = settings.zookeeper
         return cls(
             lambda: client_session.open_session(
-                address, zookeeper.client_port, settings.timing.client_timeout, password, world.tls.to_connect()
+                address, zookeeper.client_port, settings.timing.client_timeout, password, world.tls.client_options()
             ),
             min(zookeeper.jute_maxbuffer, MAX_TRANSACTION_BYTES) - REQUEST_OVERHEAD_BYTES,
             zookeeper.jute_maxbuffer,
@@ -83,7 +83,7 @@ def make_past_subtree_reader(
 ) -> Callable[[str], PastSubtree]:
     """Return a function that reads a subtree as it was before the typed time or zxid. Raises UsageError, ZkbootError."""
     restore_point = restore_point_parser.parse_restore_point(before)
-    recorded = records.read(world.store, settings.cluster)
+    recorded = records.read_record(world.store, settings.cluster)
     if recorded is None:
         raise UnknownFact(f"cluster {settings.cluster} has no record: zkboot writes it again as soon as the ensemble serves")
     restore_chain = search.find_restore_chain(repository, restore_point, recorded[0].cluster_id)
@@ -142,19 +142,19 @@ def require_restorable(past: ZnodesByPath, current: ZnodesByPath, plan: SubtreeP
     for path, znode in current.items():
         if znode.kind == "ephemeral" and path in past and past[path].kind != "ephemeral":
             advice = f"stop the client with session 0x{znode.stat.ephemeral_owner % (1 << 64):x} first"
-            raise Refused(f"{readable(path)} is an ephemeral znode now: nothing was done", advice)
+            raise Refused(f"{escape_unprintable(path)} is an ephemeral znode now: nothing was done", advice)
     for change in plan.ordered_changes:
         if change.max_bytes <= max_request_bytes:  # this upper bound is cheaper than the exact length
             continue
         length = live_subtree.measure_request_bytes(change)
         if length > max_request_bytes:
             size_advice = f"set zookeeper.jute_maxbuffer = {length} or more on every node"
-            raise Refused(f"{readable(change.path)} is larger than the servers accept: nothing was done", size_advice)
+            raise Refused(f"{escape_unprintable(change.path)} is larger than the servers accept: nothing was done", size_advice)
 
 
 def format_history_command(path: str) -> str:
     """Return the `zkboot history` command for a path, quoted so that an operator can copy it."""
-    return f"zkboot history {for_shell(path)}"
+    return f"zkboot history {quote_for_shell(path)}"
 
 
 def znode_exists(session: Session, path: str) -> bool:
@@ -180,7 +180,9 @@ def apply_subtree_plan(ensemble: LiveEnsemble, plan: SubtreePlan, log: Callable[
     changed_acls: list[AclChange] = []
 
     def describe_progress() -> str:
-        blocked_clause = f", and clients may not create children of {readable(unblocking[0].path)} yet" if unblocking else ""
+        blocked_clause = (
+            f", and clients may not create children of {escape_unprintable(unblocking[0].path)} yet" if unblocking else ""
+        )
         return f"{written_count} of {total} znodes are written{blocked_clause}"
 
     try:
@@ -206,12 +208,12 @@ def apply_subtree_plan(ensemble: LiveEnsemble, plan: SubtreePlan, log: Callable[
             except ZkbootError as error:  # the ensemble has refused a change
                 if not begun:
                     revert_acl_changes(session, changed_acls)
-                first_step = "" if isinstance(error, Stale) else f"{error.next_step or 'remove that cause'}, then "
+                first_step = "" if isinstance(error, StaleState) else f"{error.next_step or 'remove that cause'}, then "
                 raise type(error)(
                     f"{error.problem}: {describe_progress() if begun else 'nothing was done'}", first_step + RETRY_ADVICE
                 ) from error
-    except Ended as ended:
-        raise Ended(ended.number, f"at least {describe_progress()}; {RETRY_ADVICE}") from None
+    except EndedBySignal as ended:
+        raise EndedBySignal(ended.signal_number, f"at least {describe_progress()}; {RETRY_ADVICE}") from None
     except UnknownFact as error:
         raise UnknownFact(f"{error}; at least {describe_progress()}", RETRY_ADVICE) from error
 
@@ -236,7 +238,7 @@ def commit_in_batches(session: Session, plan: SubtreePlan, max_bytes: int) -> It
 def revert_acl_changes(session: Session, changed_acls: Iterable[AclChange]) -> None:
     """Give these znodes their previous ACLs back, except where a client has changed the ACLs since."""
     for acls in changed_acls:
-        with suppress(Stale):
+        with suppress(StaleState):
             live_subtree.set_acls(session, acls.path, acls.current, acls.version + 1)
 
 
@@ -262,7 +264,7 @@ def format_comparison(comparison: SubtreeComparison) -> str:
     }
     lines = [f"{comparison.path} {describe_restore_point(comparison.past)}, compared with now:"]
     for action, paths in lists.items():
-        lines += [f"  {action} {readable(path)}" for path in paths[:MAX_LINES_PER_LIST]]
+        lines += [f"  {action} {escape_unprintable(path)}" for path in paths[:MAX_LINES_PER_LIST]]
         if len(paths) > MAX_LINES_PER_LIST:
             lines.append(f"  {action} {len(paths) - MAX_LINES_PER_LIST} more (--json shows all)")
     kept_clause = f"; {len(plan.kept_paths)} came later and stay (--delete-newer deletes them)" if plan.kept_paths else ""
@@ -279,7 +281,7 @@ def describe_side_effects(plan: SubtreePlan) -> Iterator[str]:
             (counter.past - counter.current) * (LOG_BYTES_PER_INCREMENT + 2 * len(counter.path))
             for counter in plan.counter_advances
         )
-        yield f"Counting on takes {2 * plan.counter_increment_count:,} more writes, about {mib(log_bytes)} of log (--reuse-numbers leaves it out)."
+        yield f"Counting on takes {2 * plan.counter_increment_count:,} more writes, about {format_size(log_bytes)} of log (--reuse-numbers leaves it out)."
 
 
 def format_comparison_json(comparison: SubtreeComparison) -> str:
@@ -289,7 +291,7 @@ def format_comparison_json(comparison: SubtreeComparison) -> str:
         {
             "path": comparison.path,
             "transaction": f"0x{past.last_zxid:x}",
-            "time": instant(past.timestamp),
+            "time": format_time(past.timestamp),
             "gap": past.gap_reason or None,
             "create": [change.path for change in plan.creations],
             "change": [change.path for change in plan.data_changes],
@@ -303,7 +305,7 @@ def format_comparison_json(comparison: SubtreeComparison) -> str:
 
 def describe_restore_point(past: PastSubtree) -> str:
     """Return words such as `as of 2026-11-22T07:16:02Z (transaction 0x500000a30)`."""
-    when = f"backup {past.backup_name}" if past.backup_name else instant(past.timestamp)
+    when = f"backup {past.backup_name}" if past.backup_name else format_time(past.timestamp)
     gap = f", because {past.gap_reason}" if past.gap_reason else ""
     return f"as of {when} (transaction 0x{past.last_zxid:x}){gap}"
 

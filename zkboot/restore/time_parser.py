@@ -5,7 +5,7 @@ import time
 from typing import NamedTuple
 
 from zkboot.errors import UsageError
-from zkboot.text import SECONDS, of_instant
+from zkboot.text import SECONDS_PER_UNIT, parse_iso_time
 
 RELATIVE_TIME_PATTERN = re.compile(r"([0-9]+) ?(s|m|h|d|sec|min|second|minute|hour|day)(?:(?<=[a-z]{3})s)?(?: ago)?")
 NUMBER_PATTERN = re.compile(r"(@?)([0-9]{9,})(\.[0-9]+)?")
@@ -45,7 +45,7 @@ def _try_parse(text: str, now: float | None) -> TimeOrZxid | None:
         if text.startswith("0x"):
             return TimeOrZxid(zxid=int(text, 16))
         if ago := RELATIVE_TIME_PATTERN.fullmatch(text):
-            return TimeOrZxid(timestamp=(time.time() if now is None else now) - int(ago[1]) * SECONDS[ago[2][0]])
+            return TimeOrZxid(timestamp=(time.time() if now is None else now) - int(ago[1]) * SECONDS_PER_UNIT[ago[2][0]])
         if number := NUMBER_PATTERN.fullmatch(text):
             integer = int(number[2])
             value = float(text.removeprefix("@"))
@@ -54,6 +54,6 @@ def _try_parse(text: str, now: float | None) -> TimeOrZxid | None:
             if integer < ZXID_RANGE.start:
                 return TimeOrZxid(timestamp=value)
             return TimeOrZxid(zxid=integer) if integer in ZXID_RANGE and not number[1] and not number[3] else None
-        return TimeOrZxid(timestamp=of_instant(text.upper().removesuffix("UTC").strip()))
+        return TimeOrZxid(timestamp=parse_iso_time(text.upper().removesuffix("UTC").strip()))
     except (ValueError, OverflowError):
         return None

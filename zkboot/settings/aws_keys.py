@@ -65,13 +65,13 @@ def keep(state_dir: str, keys: Keys) -> None:
     text = FILE.format(profile=PROFILE, **keys._asdict())
     files.make_folder(state_dir)
     if files.read_text(path(state_dir)) != text:
-        files.write(path(state_dir), text)
+        files.write_atomically(path(state_dir), text)
 
 
 def forget(state_dir: str) -> None:
     """Delete the credentials file, once the settings have no access keys. The file stays if this user may not delete it."""
     with suppress(OSError):
-        files.remove(path(state_dir))
+        files.remove_if_exists(path(state_dir))
 
 
 def path(state_dir: str) -> str:

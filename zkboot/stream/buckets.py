@@ -19,7 +19,7 @@ from typing import NamedTuple
 from zkboot.backup import moved_marker
 from zkboot.backup.repository import BackupRepository
 from zkboot.backup.store import ObjectStore
-from zkboot.errors import Denied, UnknownFact
+from zkboot.errors import AccessDenied, UnknownFact
 from zkboot.model import ClusterIdentity, Report
 from zkboot.settings.keys import Settings
 from zkboot.stream import lineage_markers, log_shipping, shutdown_reports
@@ -69,6 +69,6 @@ class BackupBuckets(NamedTuple):
             try:
                 moved_marker.write_marker(repository, cluster_id, marker)
             except UnknownFact as error:
-                if repository is self.primary and not isinstance(error, Denied):
+                if repository is self.primary and not isinstance(error, AccessDenied):
                     raise
                 log(f"WARNING: {repository.location} lacks the mark for cluster {cluster_id} ({marker}): {error}")

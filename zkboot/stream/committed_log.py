@@ -12,7 +12,7 @@ from the next leader. Two facts tell which records are committed:
 from collections.abc import Collection, Iterator
 from typing import NamedTuple
 
-from zkboot.errors import Damaged
+from zkboot.errors import DamagedData
 from zkboot.stream.segments import MAX_SEGMENT_TRANSACTIONS
 from zkboot.zookeeper.file_formats import data_files, txnlog
 from zkboot.zookeeper.file_formats.data_files import LogEntry
@@ -133,7 +133,7 @@ class CommittedLogReader:
         resume_after = self._last_read[1] if self._last_read is not None and self._last_read[0] == path else None
         try:
             yield from txnlog.read_log(path, self._max_record_bytes, resume_after)
-        except Damaged as damage:  # or the server is writing there at this moment
+        except DamagedData as damage:  # or the server is writing there at this moment
             self.read_error = str(damage)
             self._last_read = None
 

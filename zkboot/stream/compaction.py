@@ -12,7 +12,7 @@ from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import BackupRepository
 from zkboot.backup.retention import DAY_SECONDS
 from zkboot.backup.store import ObjectListing
-from zkboot.errors import Damaged
+from zkboot.errors import DamagedData
 from zkboot.model import ClusterIdentity
 from zkboot.steps import step
 from zkboot.stream import replay, segments
@@ -150,7 +150,7 @@ def _read_merged_batches(stream: replay.Stream, run: Span) -> Iterator[tuple[int
                 after_zxid = last_zxid
                 size = 0
                 payloads = []
-    except Damaged:
+    except DamagedData:
         pass
     if payloads:
         yield after_zxid, last_zxid, payloads

@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 from typing import NamedTuple
 
-from zkboot.errors import Damaged
+from zkboot.errors import DamagedData
 from zkboot.stream.point_in_time import LATEST, RestorePoint
 from zkboot.stream.replay import Stream
 from zkboot.stream.segments import Segment
@@ -42,7 +42,7 @@ def find_cutoff(stream: Stream, restore_point: RestorePoint) -> Cutoff | None:
     previous = ascending[index - 1] if index else None
     try:
         records = list(stream.read_segment(segment))
-    except Damaged:
+    except DamagedData:
         remaining = stream.without_segment(segment)
         cutoff = find_cutoff(remaining, restore_point)
         return cutoff if restore_point.timestamp is None else _add_gap_for_damage(remaining, segment, cutoff)
@@ -71,7 +71,7 @@ def _ends_at_or_after(stream: Stream, segment: Segment, restore_point: RestorePo
     assert restore_point.timestamp is not None
     try:
         (last_record,) = deque(stream.read_segment(segment), 1)
-    except (Damaged, ValueError):
+    except (DamagedData, ValueError):
         return segment.written_at >= restore_point.timestamp  # a segment is uploaded a few seconds after its last transaction
     return restore_point.excludes_record(last_record)
 
@@ -87,7 +87,7 @@ def _add_gap_for_damage(remaining: Stream, damaged: Segment, cutoff: Cutoff | No
     readable_end = max(known.last_zxid, damaged.after_zxid)
     for copy in remaining.segments:
         if copy.generation == damaged.generation and copy.after_zxid <= readable_end < copy.last_zxid:
-            with suppress(Damaged):
+            with suppress(DamagedData):
                 list(remaining.read_segment(copy))
                 return cutoff
     return known._replace(gap_end_zxid=max(known.gap_end_zxid, damaged.last_zxid))

@@ -44,15 +44,15 @@ def purge_if_disk_is_filling(settings: Settings) -> str:
     snapshots_before = len(snapshots)
     unsent_count = 0
     for zxid in purgeable.snapshots:
-        files.remove(snapshots.pop(zxid))
+        files.remove_if_exists(snapshots.pop(zxid))
     for count, log_zxid in enumerate([*purgeable.streamed_logs, *purgeable.unstreamed_logs], 1):
         if count > len(purgeable.streamed_logs):
             if measure_disk_usage(node.log_dir) < PURGE_UNSENT_AT_DISK_FRACTION:
                 break
             unsent_count += 1
         for zxid in snapshots_to_delete_before_logs(list(snapshots), list(logs), count):
-            files.remove(snapshots.pop(zxid))
-        files.remove(logs[log_zxid])
+            files.remove_if_exists(snapshots.pop(zxid))
+        files.remove_if_exists(logs[log_zxid])
     deleted_count = snapshots_before - len(snapshots) + len(purgeable.streamed_logs) + unsent_count
     if not deleted_count:
         return ""

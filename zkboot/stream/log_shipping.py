@@ -62,7 +62,7 @@ class VoterStatus(NamedTuple):
 def query_voter_status(settings: Settings) -> VoterStatus | None:
     """Ask this node's server for its status; None if it does not serve, or is no voter. Raises UnknownFact."""
     node = settings.node
-    with files.unknown_on_error():
+    with files.os_errors_as_unknown_fact():
         generation = GenerationFile.read(node.data_dir)
         members = dynamic_config.read_committed(node.conf_dir)
         if generation is None or members is None:
@@ -140,7 +140,7 @@ class LogShipper:
     def ship_committed(self, status: VoterStatus) -> bool:
         """Upload all committed transactions that the bucket lacks. Return False after a failure; the next call resumes there."""
         try:
-            with files.unknown_on_error():
+            with files.os_errors_as_unknown_fact():
                 self._upload_new_batches(status)
         except ZkbootError as error:
             if not self._failed_since:
@@ -286,7 +286,7 @@ def upload_log_tail(
     """Upload what the bucket lacks of a stopped server's logs, which end with `last_zxid`. Raises UnknownFact."""
     store = repository.store
     prefix = repository.stream_prefix
-    with files.unknown_on_error():
+    with files.os_errors_as_unknown_fact():
         seek_to_first_unsent(reader, lambda folder, after: sorted(store.list(folder, after).objects.items()), prefix, identity)
         while batch := reader.read_batch(last_zxid):
             key = (

@@ -17,7 +17,7 @@ from zkboot.backup import progress
 from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import BackupRepository
 from zkboot.backup.store import ObjectStore, original_write_time
-from zkboot.errors import Damaged, Denied
+from zkboot.errors import AccessDenied, DamagedData
 from zkboot.model import ClusterIdentity
 from zkboot.stream import lineage_markers, segments
 from zkboot.stream.lineage_markers import LineageMarker
@@ -30,7 +30,7 @@ PARALLEL_DOWNLOADS = 8
 DAMAGED_MARKER_SUFFIX = ".damaged"  # appended to a damaged segment's key, it gives the key of the marker
 
 
-class DamagedStream(Damaged):
+class DamagedStream(DamagedData):
     """Needed transactions are missing, or are damaged in every segment that has them. `keys` names the damaged segments."""
 
     def __init__(self, text: str, keys: Iterable[str] = ()) -> None:
@@ -201,7 +201,7 @@ class Stream:
     def _read_predecessor_in_segment(self, segment: Segment, first_zxid: int) -> int | None:
         """Return the zxid before `first_zxid`; None if the segment is damaged, or follows a snapshot from the epoch's start."""
         predecessor = segment.after_zxid
-        with suppress(Damaged):
+        with suppress(DamagedData):
             for record in self.read_segment(segment):
                 if record.zxid == first_zxid:
                     return predecessor if predecessor >> 32 < first_zxid >> 32 else None
@@ -218,7 +218,7 @@ class Stream:
                 for record in self.read_segment(segment):
                     if record.zxid == zxid:
                         return decode_header(record).time_ms / 1000
-            except Damaged:
+            except DamagedData:
                 continue
         return None
 
@@ -250,7 +250,7 @@ class Stream:
         """Return a segment's bytes; None if it does not exist. An oversized object is returned empty, so it counts as damaged."""
         try:
             return self._store.get(segment.key)
-        except Damaged:
+        except DamagedData:
             return b""
 
     def truncate_at_first_gap(self, spans: Iterable[Span]) -> list[Span]:
@@ -302,8 +302,8 @@ class Stream:
                             reached_zxid = block.last_zxid
                             yield block
                     if reached_zxid < min(segment.last_zxid, span.last_zxid):
-                        raise Damaged(f"{segment.key}: it ends with 0x{reached_zxid:x}")
-                except Damaged:  # another server's segment may have the same transactions
+                        raise DamagedData(f"{segment.key}: it ends with 0x{reached_zxid:x}")
+                except DamagedData:  # another server's segment may have the same transactions
                     damaged_keys.append(segment.key)
                     break
 
@@ -318,7 +318,7 @@ class Stream:
         """Yield each segment with its content, in order. Several segments are downloaded in parallel."""
         for start in range(0, len(wanted_segments), PARALLEL_DOWNLOADS):
             batch = wanted_segments[start : start + PARALLEL_DOWNLOADS]
-            yield from zip(batch, parallel.read(self._download_segment, batch, PARALLEL_DOWNLOADS), strict=True)
+            yield from zip(batch, parallel.map_in_threads(self._download_segment, batch, PARALLEL_DOWNLOADS), strict=True)
 
 
 def _sort_segments(listed_segments: Iterable[Segment]) -> list[Segment]:
@@ -327,7 +327,7 @@ def _sort_segments(listed_segments: Iterable[Segment]) -> list[Segment]:
 
 def decode_downloaded_segment(segment: Segment, content: bytes | None) -> Iterator[data_files.LogEntry]:
     if content is None:
-        raise Damaged(f"{segment.key} was listed but no longer exists")
+        raise DamagedData(f"{segment.key} was listed but no longer exists")
     return segments.decode_records(content, segment.key, data_files.MAX_LENGTH_BYTES)
 
 
@@ -358,7 +358,7 @@ def list_stream(
 
     try:
         objects = list_objects()
-    except Denied as refusal:
+    except AccessDenied as refusal:
         return Stream(store, (), metadata=StreamMetadata(cluster_id, listing_error=refusal.problem))
     metadata = StreamMetadata(cluster_id, lineage_markers.parse_marker_keys(objects, prefix, cluster_id))
     return Stream(store, parse_undamaged(objects), lambda: parse_undamaged(list_objects()), metadata)
@@ -372,7 +372,7 @@ def list_stream_reaching(repository: BackupRepository, backup: Manifest, last_zx
     for since_backup in (backup, None):
         stream = list_stream(repository, cluster_id or backup.cluster_id, since_backup, include_log_tails=True)
         if stream.metadata.listing_error:
-            raise Denied(stream.metadata.listing_error)
+            raise AccessDenied(stream.metadata.listing_error)
         if lineage_stream := stream.find_lineage_reaching(backup, last_zxid):
             return lineage_stream
     raise DamagedStream(f"the stream does not lead from the backup {backup.name} to 0x{last_zxid:x}")

@@ -25,7 +25,7 @@ from zkboot.stream.point_in_time import (
     describe_upload_lag_before,
 )
 from zkboot.stream.replay import Span, Stream
-from zkboot.text import instant_in_ms
+from zkboot.text import format_time_with_ms
 
 UPLOAD_GRACE_SECONDS = 60.0  # for this long after a segment arrived, another member may still upload the transactions before it
 BACKUP_TIME_PRECISION_SECONDS = 1.0  # S3's clock, and so the name of a backup, has whole seconds only
@@ -47,7 +47,7 @@ def find_restore_chain(
     listing = repository.list_backups()
     if restore_point.timestamp is not None and restore_point.timestamp > listing.listed_at + MAX_CLOCK_SKEW_SECONDS:
         raise UsageError(
-            f"{restore_point.text} is in the future: it is {instant_in_ms(listing.listed_at)} now, and a time without a zone is UTC",
+            f"{restore_point.text} is in the future: it is {format_time_with_ms(listing.listed_at)} now, and a time without a zone is UTC",
             "add your time zone, as in 2026-11-22T10:47+05:30, or write '10m ago'",
         )
 

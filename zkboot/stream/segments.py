@@ -21,7 +21,7 @@ from typing import Any, NamedTuple
 
 from isal import igzip, isal_zlib
 
-from zkboot.errors import Damaged
+from zkboot.errors import DamagedData
 from zkboot.model import ClusterIdentity
 from zkboot.zookeeper.file_formats import data_files, log_blocks
 from zkboot.zookeeper.file_formats.data_files import LogEntry
@@ -131,7 +131,7 @@ def decode_records(content: bytes, key: str, max_record_bytes: int = data_files.
             yield record
             end = record.end_offset
     if end != len(plain):
-        raise Damaged(f"{key}, offset {end}: a record is incomplete")
+        raise DamagedData(f"{key}, offset {end}: a record is incomplete")
 
 
 def decode_blocks(content: bytes, key: str) -> list[log_blocks.LogBlock]:
@@ -139,7 +139,7 @@ def decode_blocks(content: bytes, key: str) -> list[log_blocks.LogBlock]:
     plain = decompress_segment(content, key)
     decoded, end = log_blocks.parse_blocks(plain, data_files.LOG_HEADER_STRUCT.size)
     if end != len(plain) or not plain.startswith(data_files.LOG_MAGIC_AND_VERSION):
-        raise Damaged(f"{key}, offset {end}: a record is incomplete or damaged")
+        raise DamagedData(f"{key}, offset {end}: a record is incomplete or damaged")
     return decoded
 
 
@@ -148,7 +148,7 @@ def decompress_segment(content: bytes, key: str) -> bytes:
         with igzip.IGzipFile(fileobj=io.BytesIO(content)) as file:  # type: ignore[no-untyped-call]
             chunks = list(islice(iter(partial(file.read, READ_CHUNK_BYTES), b""), MAX_DECOMPRESSED_BYTES // READ_CHUNK_BYTES + 1))
     except GZIP_ERRORS as error:
-        raise Damaged(f"{key}: the gzip data is incomplete or damaged: {error}") from error
+        raise DamagedData(f"{key}: the gzip data is incomplete or damaged: {error}") from error
     if len(chunks) > MAX_DECOMPRESSED_BYTES // READ_CHUNK_BYTES:
-        raise Damaged(f"{key}: it inflates to more than {MAX_DECOMPRESSED_BYTES >> 20} MiB")
+        raise DamagedData(f"{key}: it inflates to more than {MAX_DECOMPRESSED_BYTES >> 20} MiB")
     return b"".join(chunks)

@@ -7,10 +7,10 @@ report, because a stopped instance could start again and take its promise back. 
 import re
 
 from zkboot.backup.repository import BackupRepository
-from zkboot.errors import Damaged
+from zkboot.errors import DamagedData
 from zkboot.model import ClusterIdentity, Report
 from zkboot.policy.ranking import lossless_zxids_from_shutdown_reports
-from zkboot.record import documents
+from zkboot.record import json_format
 from zkboot.stream import lineage_markers, segments
 
 REPORT_NAME_PATTERN = re.compile(r"last-[0-9]+\.json")
@@ -24,7 +24,7 @@ def write_shutdown_report(repository: BackupRepository, report: Report) -> None:
     """Store a shutdown report beside its generation's segments. Raises UnknownFact."""
     assert report.identity is not None
     folder = _build_generation_folder_key(repository.stream_prefix, report.identity)
-    repository.store.put(f"{folder}last-{report.server_id}.json", documents.report_to_json(report))
+    repository.store.put(f"{folder}last-{report.server_id}.json", json_format.report_to_json(report))
 
 
 def find_lossless_end_zxids(repository: BackupRepository, identity: ClusterIdentity) -> list[int]:
@@ -47,8 +47,8 @@ def find_lossless_end_zxids(repository: BackupRepository, identity: ClusterIdent
         bodies = {
             key: store.get(key) for key in objects if key.startswith(folder) and REPORT_NAME_PATTERN.fullmatch(key, len(folder))
         }
-    except Damaged:
+    except DamagedData:
         return []
     return lossless_zxids_from_shutdown_reports(
-        [documents.report_of_json(body, key) for key, body in bodies.items() if body is not None]
+        [json_format.report_from_json(body, key) for key, body in bodies.items() if body is not None]
     )

@@ -18,7 +18,7 @@ def write_progress(run_dir: str, zxid: int = 0, uploaded_at: float | None = None
     """Record that all committed transactions up to `zxid` were in the bucket at `uploaded_at`, or now. Raises OSError."""
     document = {"schema": SCHEMA_VERSION, "sent": NodeClock().monotonic() if uploaded_at is None else uploaded_at, "zxid": zxid}
     files.make_folder(get_progress_folder(run_dir))
-    files.write(f"{get_progress_folder(run_dir)}/sent.json", json.dumps(document))
+    files.write_atomically(f"{get_progress_folder(run_dir)}/sent.json", json.dumps(document))
 
 
 class UploadProgress:

@@ -16,11 +16,11 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 
 from zkboot import files
-from zkboot.errors import NewerSchema, Stale, UnknownFact
+from zkboot.errors import NewerSchema, StaleState, UnknownFact
 from zkboot.record import store as records
 from zkboot.tls import ledger, parameters
 from zkboot.tls.authority import pem_of
-from zkboot.world import Store
+from zkboot.world import StateStore
 
 SCHEMA = 1
 SHARED = "shared"  # every cluster with TLS has this client certificate
@@ -69,7 +69,7 @@ def revocation(ca: x509.Certificate) -> str:
     return REVOKED + _mark(ca)
 
 
-def read(store: Store, cluster: str) -> Accepted:
+def read(store: StateStore, cluster: str) -> Accepted:
     """Return the trust list in the bucket, or rebuild it from SSM if the bucket has none. Raises `UnknownFact`."""
     if (stored := _stored(store, cluster)) is not None:
         return stored
@@ -79,27 +79,27 @@ def read(store: Store, cluster: str) -> Accepted:
         raise type(error)(f"the bucket has no {key_of(cluster)}, so SSM was asked: {error.problem}", error.next_step) from error
 
 
-def read_from_ssm(store: Store, cluster: str) -> Accepted:
+def read_from_ssm(store: StateStore, cluster: str) -> Accepted:
     """Rebuild the trust list from the ledger and the applications' bundles, without using the bucket. Raises `UnknownFact`."""
     return _rebuilt(store, cluster, ledger.read(store, cluster).words)
 
 
-def write(store: Store, cluster: str, accepted: Accepted) -> str:
+def write(store: StateStore, cluster: str, accepted: Accepted) -> str:
     """Write the trust list by compare-and-set, and return the new ETag.
 
     Raises `StaleState` if the list has changed since it was read, and `UnknownFact` if the write fails.
     """
     body = {"schema": SCHEMA, "shared": accepted.shared, "cas": {name: pem_of(ca) for name, ca in accepted.cas.items()}}
-    return records.put_own(store, key_of(cluster), json.dumps(body, indent=1, sort_keys=True).encode(), accepted.etag)
+    return records.put_and_confirm(store, key_of(cluster), json.dumps(body, indent=1, sort_keys=True).encode(), accepted.etag)
 
 
-def file_of(store: Store, cluster: str, name: str) -> File | None:
+def file_of(store: StateStore, cluster: str, name: str) -> File | None:
     """Return an application's bundle, or None if its SSM parameter does not exist.
 
     Raises `UnknownFact` if the parameter cannot be read, or does not hold that application's certificate.
     """
     at = parameter_of(cluster, name)
-    if (text := store.secret(at)) is None:
+    if (text := store.get_secret(at)) is None:
         return None
     for block in parameters.BLOCK.finditer(text):
         try:
@@ -111,7 +111,7 @@ def file_of(store: Store, cluster: str, name: str) -> File | None:
     raise UnknownFact(f"the parameter {at} does not hold the certificate of {name}", "put its value back, or delete it")
 
 
-def follow(store: Store, cluster: str, memory: str) -> tuple[Accepted, str]:
+def follow(store: StateStore, cluster: str, memory: str) -> tuple[Accepted, str]:
     """Return the current trust list, and a suffix for the cycle's log message. Repair the list and the ledger from each other.
 
     The file at `cache_path` has the state of this member's last sync. So the ledger is read only after a change of the list, and
@@ -133,13 +133,13 @@ def follow(store: Store, cluster: str, memory: str) -> tuple[Accepted, str]:
             problem = "had a revoked certificate" if stored else "was missing"
             said += f"; WARNING: {key_of(cluster)} {problem}, and is written again"
         ledger.add(store, cluster, known, words)
-    except (Stale, UnknownFact) as error:
+    except (StaleState, UnknownFact) as error:
         etag = ""  # no list matches this ETag, so the next sync tries again
         said += f"; could not copy the list of client certificates: {error}"
     if words or etag:
         files.make_folder(os.path.dirname(memory))
         sync_state = _Seen(etag, sorted(words), accepted.marks, known.pages, known.last)
-        files.write(memory, json.dumps(sync_state._asdict()))
+        files.write_atomically(memory, json.dumps(sync_state._asdict()))
     return accepted, said
 
 
@@ -153,7 +153,7 @@ class _Seen(NamedTuple):
     last_page: str = ""
 
 
-def _ledger(store: Store, cluster: str, last: _Seen, stored: Accepted | None) -> ledger.Ledger:
+def _ledger(store: StateStore, cluster: str, last: _Seen, stored: Accepted | None) -> ledger.Ledger:
     """Read the ledger, if possible only the pages that were added since the last sync.
 
     The new pages are enough if the ledger had all entries at the last sync, and the new pages explain each change of the list.
@@ -180,7 +180,7 @@ def _changes(before: Mapping[str, str], now: Mapping[str, str]) -> str:
     return "".join(f"; client certificates {how}: {', '.join(sorted(dict(which)))}" for how, which in changed.items() if which)
 
 
-def _stored(store: Store, cluster: str) -> Accepted | None:
+def _stored(store: StateStore, cluster: str) -> Accepted | None:
     key = key_of(cluster)
     if not store.list(key):  # without this listing, a missing object would cost two requests to S3
         return None
@@ -197,7 +197,7 @@ def _stored(store: Store, cluster: str) -> Accepted | None:
         raise UnknownFact(f"{key} cannot be read ({error!r})", "put its previous version back in the bucket") from error
 
 
-def _rebuilt(store: Store, cluster: str, words: Collection[str]) -> Accepted:
+def _rebuilt(store: StateStore, cluster: str, words: Collection[str]) -> Accepted:
     found = {name: file_of(store, cluster, name) for name in words if not name.startswith(REVOKED)}
     return Accepted({name: file.ca for name, file in sorted(found.items()) if file}).without_revoked(words)
 

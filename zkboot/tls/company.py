@@ -16,7 +16,7 @@ from cryptography.hazmat.primitives.asymmetric import dsa, ec, rsa
 from cryptography.x509.oid import ExtendedKeyUsageOID, ExtensionOID, NameOID
 
 from zkboot.errors import UsageError
-from zkboot.text import readable
+from zkboot.text import escape_unprintable
 from zkboot.tls import authority, containers
 from zkboot.tls.clients import File
 from zkboot.tls.containers import ADVICE
@@ -89,7 +89,7 @@ def _title(certificate: x509.Certificate) -> str:
         kind = "root CA"
     else:
         kind = "intermediate CA"
-    return f"{kind}, {readable(certificate.subject.rfc4514_string())}"
+    return f"{kind}, {escape_unprintable(certificate.subject.rfc4514_string())}"
 
 
 def cross_signed(ca: x509.Certificate, name: str, cluster: str, now: float) -> File:

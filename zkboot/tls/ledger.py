@@ -10,7 +10,7 @@ from itertools import count
 from textwrap import wrap
 from typing import NamedTuple
 
-from zkboot.world import Store
+from zkboot.world import StateStore
 
 PAGE = 4096  # SSM's limit for the value of a standard parameter
 
@@ -24,25 +24,25 @@ class Ledger(NamedTuple):
 UNREAD = Ledger()
 
 
-def read(store: Store, cluster: str, known: Ledger = UNREAD) -> Ledger:
+def read(store: StateStore, cluster: str, known: Ledger = UNREAD) -> Ledger:
     """Return `known` extended by the pages that follow it. Raises `UnknownFact`.
 
     If the last page of `known` has changed, the ledger was lost in the meantime, and all pages are read.
     """
-    if known.pages and store.secret(_parameter(cluster, known.pages)) != known.last:
+    if known.pages and store.get_secret(_parameter(cluster, known.pages)) != known.last:
         known = UNREAD
-    while (page := store.secret(_parameter(cluster, known.pages + 1))) is not None:
+    while (page := store.get_secret(_parameter(cluster, known.pages + 1))) is not None:
         known = Ledger(known.words.union(page.split()), known.pages + 1, page)
     return known
 
 
-def add(store: Store, cluster: str, known: Ledger, words: Iterable[str]) -> None:
+def add(store: StateStore, cluster: str, known: Ledger, words: Iterable[str]) -> None:
     """Write the entries that `known` lacks into new pages. Raises `UnknownFact`."""
     numbers = count(known.pages + 1)
     for page in wrap(" ".join(sorted({*words} - known.words)), PAGE, break_on_hyphens=False):
         for number in numbers:
             at = _parameter(cluster, number)
-            if store.create_secret(at, page) or store.secret(at) == page:
+            if store.create_secret(at, page) or store.get_secret(at) == page:
                 break
 
 

@@ -12,9 +12,9 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
 from zkboot import files
-from zkboot.errors import Stale, UnknownFact
+from zkboot.errors import StaleState, UnknownFact
 from zkboot.model import TlsStage
-from zkboot.node_protocols import Clock, Tls
+from zkboot.node_protocols import Clock, TlsApi
 from zkboot.policy.dns_names import all_dns_names_of_server
 from zkboot.record import store as records
 from zkboot.settings.keys import Settings
@@ -24,7 +24,7 @@ from zkboot.tls import sasl
 from zkboot.tls.levels import for_new_member, speaks
 from zkboot.tls.problems import remember_secret_failure
 from zkboot.tls.wish import of_newcomer
-from zkboot.world import Metadata, Store
+from zkboot.world import MetadataApi, StateStore
 from zkboot.zookeeper.config import dynamic_config, tls_files, zoo_cfg
 from zkboot.zookeeper.config.tls_files import PemFiles, TlsState
 
@@ -44,24 +44,24 @@ def load_balancer(region: str) -> str:
     return f"*.elb.{region}.amazonaws.com{'.cn' if region.startswith('cn-') else ''}"
 
 
-class NodeTls(Tls):
+class NodeTls(TlsApi):
     """The manager of this node's certificate, trust stores and SASL users. It implements `zkboot.world.TlsApi`."""
 
-    def __init__(self, settings: Settings, store: Store, metadata: Metadata, clock: Clock) -> None:
+    def __init__(self, settings: Settings, store: StateStore, metadata: MetadataApi, clock: Clock) -> None:
         self._settings = settings
         self._store = store
         self._metadata = metadata
         self._clock = clock
         self._conf_dir = settings.node.conf_dir
 
-    def level(self) -> TlsStage:
-        with files.unknown_on_error():
+    def current_stage(self) -> TlsStage:
+        with files.os_errors_as_unknown_fact():
             held = tls_files.read_state(self._conf_dir)
         return held.level if held and held.level else TlsStage.PLAIN
 
-    def prepare(self, level: TlsStage | None) -> str:
+    def prepare_for_stage(self, stage: TlsStage | None) -> str:
         failures: list[str] = []
-        said = self._prepare_certificate(level, failures) + self._prepare_sasl_users(failures)
+        said = self._prepare_certificate(stage, failures) + self._prepare_sasl_users(failures)
         return said + _as_warnings(failures)
 
     def refresh_secrets(self) -> str:
@@ -82,7 +82,7 @@ class NodeTls(Tls):
         A success does not clear a saved failure: only a refresh of the secrets brings the server's files up to date again.
         """
         try:
-            if self.level():
+            if self.current_stage():
                 self._check_certificates()
             if jaas_file(self._settings):
                 sasl.read_users(self._store, self._settings.cluster)
@@ -95,13 +95,13 @@ class NodeTls(Tls):
         from zkboot.tls import clients
 
         now = self._clock.now()
-        with files.unknown_on_error():
+        with files.os_errors_as_unknown_fact():
             _signing_authority(self._authorities(tls_files.read_state(self._conf_dir), now, in_use=True), now)
         clients.read(self._store, self._settings.cluster)
 
     def _check_super_password(self) -> None:
         name = self._settings.aws.secret
-        if self._store.secret(name) is None:
+        if self._store.get_secret(name) is None:
             raise UnknownFact(
                 f"the parameter {name} is missing, and without the super password no member can join or leave",
                 "create it again as a SecureString, with its former value if you have it",
@@ -124,7 +124,7 @@ class NodeTls(Tls):
         path = jaas_file(self._settings)
         if not path:
             return ""
-        with files.unknown_on_error():
+        with files.os_errors_as_unknown_fact():
             try:
                 users = sasl.read_users(self._store, self._settings.cluster)
             except UnknownFact as error:
@@ -140,10 +140,10 @@ class NodeTls(Tls):
         If the files cannot be updated, the current files stay, and the reason is appended to `failures`. Raises `UnknownFact` if
         the node then has no valid certificate.
         """
-        with files.unknown_on_error():
+        with files.os_errors_as_unknown_fact():
             held = tls_files.read_state(self._conf_dir)
             if level is None:
-                level = self.level()
+                level = self.current_stage()
             if level is TlsStage.PLAIN:
                 if held is not None and held.level is not TlsStage.PLAIN:
                     tls_files.write_files(self._conf_dir, held._replace(level=level))
@@ -161,8 +161,8 @@ class NodeTls(Tls):
                 )
                 return ""
 
-    def to_connect(self) -> Mapping[str, Any]:
-        with files.unknown_on_error():
+    def client_options(self) -> Mapping[str, Any]:
+        with files.os_errors_as_unknown_fact():
             held = tls_files.read_state(self._conf_dir)
             level = held.level if held is not None else None
             if level is None:
@@ -177,10 +177,10 @@ class NodeTls(Tls):
 
     def _of_newcomer(self) -> TlsStage:
         """Return the TLS stage that this node would get if it joined now. zkboot connects to the members at this stage."""
-        found = records.read(self._store, self._settings.cluster)
+        found = records.read_record(self._store, self._settings.cluster)
         if found is None:
             return TlsStage.PLAIN
-        me = self._metadata.me().instance_id
+        me = self._metadata.get_instance_identity().instance_id
         others = [claim for claim in found[0].members.values() if claim.instance_id != me]
         wish = of_newcomer(self._settings.zookeeper, others, found[0].restart.current)
         return for_new_member(wish, [TlsStage(claim.tls) for claim in others]) if others else TlsStage.PLAIN
@@ -196,7 +196,7 @@ class NodeTls(Tls):
         now = self._clock.now()
         authorities = self._authorities(held, now, in_use=held is not None or level is None)
         signing = _signing_authority(authorities, now)
-        me = self._metadata.me()
+        me = self._metadata.get_instance_identity()
         names = (me.address, *LOCAL, load_balancer(me.scope.region), *self._names(), *self._settings.zookeeper.tls_names)
         made_for = hashlib.sha256("\n".join((signing.pem, *names)).encode()).hexdigest()
         present = files.read_text(f"{tls_files.folder_path(self._conf_dir)}/node.pem")
@@ -231,17 +231,17 @@ class NodeTls(Tls):
         from zkboot.tls import parameters
 
         at, client_at = parameters.names(self._settings.cluster)
-        text = self._store.secret(at)
-        client = self._store.secret(client_at) if text is None or held is None else ""
+        text = self._store.get_secret(at)
+        client = self._store.get_secret(client_at) if text is None or held is None else ""
         if text is None:
             if in_use or client is not None:
                 raise UnknownFact(
                     f"the parameter {at} is missing, which has the CAs: put its value back, or run `zkboot authority renew`"
                 )
             self._store.create_secret(at, parameters.to_text(parameters.new(self._settings.cluster, now)))
-            text = self._store.secret(at)  # another node may have created the CAs first
+            text = self._store.get_secret(at)  # another node may have created the CAs first
         if text is None:
-            raise Stale(f"the parameter {at} was written just now and cannot be read yet", "zkboot reads it again")
+            raise StaleState(f"the parameter {at} was written just now and cannot be read yet", "zkboot reads it again")
         found = parameters.of_text(text, self._settings.cluster, at)
         if client is None:
             self._store.create_secret(client_at, parameters.client_file(found, now))

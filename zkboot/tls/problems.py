@@ -25,7 +25,7 @@ def remember_secret_failure(settings: Settings, failure: str) -> None:
         if not failure:
             os.unlink(path)
         elif files.read_text(path) != failure:
-            files.write(path, failure)
+            files.write_atomically(path, failure)
 
 
 def read_secret_failure(settings: Settings) -> str:

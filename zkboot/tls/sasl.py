@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from zkboot import files
 from zkboot.errors import UnknownFact
 from zkboot.settings.sasl_properties import SECTION, users_parameter
-from zkboot.world import Store
+from zkboot.world import StateStore
 
 LINE = re.compile(r"([A-Za-z0-9._-]+) *= *([!-~]+)")
 SPECIAL = re.compile(r'["\\]|\$\{')  # these are special in the client's JAAS file too
@@ -27,19 +27,19 @@ def write_jaas_file(path: str, users: Mapping[str, str]) -> str:
     if text == files.read_text(path):
         return ""
     files.make_folder(os.path.dirname(path))
-    files.write(path, text)
+    files.write_atomically(path, text)
     message = f"; SASL users from the server's next start on: {', '.join(sorted(users))}"
     if suspicious := sorted(name for name, password in users.items() if SUSPICIOUS.fullmatch(password)):
         message += f"; WARNING: the password of {', '.join(suspicious)} is the whole rest of the line, with any quotes and commas"
     return message
 
 
-def read_users(store: Store, cluster: str) -> dict[str, str]:
+def read_users(store: StateStore, cluster: str) -> dict[str, str]:
     """Return the passwords by user name. Raises `UnknownFact`, whose message never quotes the parameter's value."""
     parameter = users_parameter(cluster)
     advice = 'put a line NAME=PASSWORD for each user into it; to remove the last user, set zookeeper.sasl = "off"'
     users: dict[str, str] = {}
-    text = (store.secret(parameter) or "").removeprefix("\ufeff")
+    text = (store.get_secret(parameter) or "").removeprefix("\ufeff")
     for number, line in enumerate(map(str.strip, text.splitlines()), 1):
         where = f"line {number} of the parameter {parameter}"
         if not line or line.startswith("#"):

@@ -15,7 +15,7 @@ from zkboot.backup.gzip_stream import FAST_ZLIB
 from zkboot.backup.manifest import DIFFERS_SUFFIX, DRILLED_SUFFIX, MANIFEST_SUFFIX, TARBALL_SUFFIX, Manifest
 from zkboot.backup.repository import BackupRepository
 from zkboot.backup.verify import LogCallback, format_size_and_rate, verify_and_mark_backup
-from zkboot.errors import Damaged, UnknownFact, ZkbootError
+from zkboot.errors import DamagedData, UnknownFact, ZkbootError
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
 from zkboot.stream.buckets import BackupBuckets
@@ -155,7 +155,7 @@ def copy_missing_backups(
             started_at = time.monotonic()
             try:
                 copy_backup(primary, copy_repository, manifest, renew_lease)
-            except Damaged as damage:  # without the marker, each run would fail at this backup, and never copy later ones
+            except DamagedData as damage:  # without the marker, each run would fail at this backup, and never copy later ones
                 primary.mark_damaged(entry.name, author, damage)
                 raise
             statistics = format_size_and_rate(manifest, time.monotonic() - started_at)

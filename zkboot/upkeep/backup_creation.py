@@ -19,10 +19,10 @@ from zkboot.backup.manifest import CURRENT_SUFFIX, MANIFEST_SUFFIX, TARBALL_SUFF
 from zkboot.backup.repository import BackupRepository
 from zkboot.backup.sequence_verifier import has_extended_types, max_loadable_record_bytes
 from zkboot.backup.verify import LogCallback, format_size_and_rate, verify_and_mark_backup
-from zkboot.errors import Damaged, Stale, UnknownFact
+from zkboot.errors import DamagedData, StaleState, UnknownFact
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
-from zkboot.text import mib
+from zkboot.text import format_size
 from zkboot.upkeep import cold_backup, lease, schedule
 from zkboot.upkeep.node_facts import NodeFacts, read_disk_identity, read_node_facts, require_no_divergence
 from zkboot.world import World
@@ -56,7 +56,7 @@ def create_and_verify_backup(
     require_no_divergence(world, node)
     if held_lease.last_upload_key and repository.store.abort_unfinished(held_lease.last_upload_key):
         log("aborted the unfinished upload of an interrupted backup")
-    if settings.backup.mode == COLD_MODE and world.server.process().running:
+    if settings.backup.mode == COLD_MODE and world.server.inspect_process().running:
         manifest = create_cold_backup(world, repository, settings, node, held_lease, log)
     else:
         manifest = create_hot_backup(repository, settings, node, held_lease, log)
@@ -79,7 +79,7 @@ def create_hot_backup(
                 if confirm_existing_backup_suffices(repository, settings, node, start, file_set, log):
                     return None
                 return upload_backup(repository, settings, node, file_set, start, held_lease, log)
-        except Damaged as damage:
+        except DamagedData as damage:
             if attempt == HOT_BACKUP_ATTEMPTS:
                 raise
             log(f"copying again, because files changed during the copy or are damaged: {damage}")
@@ -117,7 +117,7 @@ def capture_backup_start(repository: BackupRepository, settings: Settings) -> Ba
 
 
 def data_folders_from_settings(settings: Settings) -> DataFolders:
-    with files.unknown_on_error():
+    with files.os_errors_as_unknown_fact():
         zoo_cfg.check_data_dirs_match_settings(settings.node)
     return DataFolders(
         f"{settings.node.data_dir}/version-2", f"{settings.node.log_dir}/version-2", max_loadable_record_bytes(settings)
@@ -149,10 +149,10 @@ def confirm_existing_backup_suffices(
     local_position = identity.generation, max(start.epoch, file_set.last_zxid >> 32), file_set.last_zxid
     author = node.me.instance_id
 
-    def log_damage(entry: BackupEntry, damage: Damaged) -> None:
+    def log_damage(entry: BackupEntry, damage: DamagedData) -> None:
         log(f"backup {entry.name} is damaged and is ignored: {damage}")
 
-    def mark_and_log_damage(entry: BackupEntry, damage: Damaged) -> None:
+    def mark_and_log_damage(entry: BackupEntry, damage: DamagedData) -> None:
         repository.mark_damaged(entry.name, author, damage)
         log_damage(entry, damage)
 
@@ -173,7 +173,7 @@ def confirm_existing_backup_suffices(
         try:
             if (has_same_data or is_ahead) and entry.verified_at is None:
                 verify_and_mark_backup(repository, manifest, author, log)
-        except Damaged as damage:
+        except DamagedData as damage:
             log_damage(entry, damage)
             continue
         if (
@@ -246,7 +246,7 @@ def upload_tarball(
     name = next_backup_name(backups)
     size = sum(part.size for part in file_set.files)
     held_lease.record_upload_start(repository.object_key(name, TARBALL_SUFFIX))
-    log(f"copying {mib(size)} of {len(file_set.files)} files to {held_lease.last_upload_key}")
+    log(f"copying {format_size(size)} of {len(file_set.files)} files to {held_lease.last_upload_key}")
     upload = repository.store.upload(held_lease.last_upload_key, size)
     try:
         with progress.show_progress_bar(f"copying {name}", size) as advance:
@@ -278,19 +278,19 @@ def commit_manifest(
 def require_unchanged_identity(settings: Settings, node: NodeFacts) -> None:
     """Raise Stale if this node's data was replaced by that of another cluster or generation during the copy."""
     if read_disk_identity(settings) != node.identity:
-        raise Stale("this node's data was replaced during the copy; the backup is discarded")
+        raise StaleState("this node's data was replaced during the copy; the backup is discarded")
 
 
 def read_current_epoch(settings: Settings) -> int:
     """Return the server's current epoch, or 0 if its file is missing: then the epoch of the last transaction counts."""
-    with files.unknown_on_error():
+    with files.os_errors_as_unknown_fact():
         text = files.read_text(f"{settings.node.data_dir}/version-2/{folder_contents.CURRENT_EPOCH_FILE}") or ""
     return int(text) if text.strip().isdecimal() else 0
 
 
 def detect_zookeeper_version(settings: Settings) -> str:
     """Return the version in the name of ZooKeeper's own jar, or "" if the version is unknown."""
-    with files.unknown_on_error():
-        names = files.listing(os.path.join(settings.node.zookeeper_home, "lib"))
+    with files.os_errors_as_unknown_fact():
+        names = files.list_folder(os.path.join(settings.node.zookeeper_home, "lib"))
     versions = [name.removeprefix("zookeeper-").removesuffix(".jar") for name in names if name.startswith("zookeeper-")]
     return next((version for version in versions if version[:1].isdecimal()), "")

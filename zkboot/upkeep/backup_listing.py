@@ -9,10 +9,10 @@ from zkboot.backup.catalogue import BackupEntry, Catalogue
 from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import IMPORT_MODE, PARALLEL_READS, BackupRepository, BackupWithManifest
 from zkboot.backup.retention import PrunePlan
-from zkboot.errors import Damaged, NewerSchema
+from zkboot.errors import DamagedData, NewerSchema
 from zkboot.model import Unknown
 from zkboot.restore.stream_continuity import StreamExtent
-from zkboot.text import instant, mib, readable, span, table
+from zkboot.text import escape_unprintable, format_duration, format_size, format_table, format_time
 
 TABLE_HEADER = ("backup", "age", "up to", "size", "archive", "mode", "verified", "")
 
@@ -71,11 +71,13 @@ def load_manifests(repository: BackupRepository, backups: Catalogue) -> BackupLi
     def load_manifest_or_error(entry: BackupEntry) -> Manifest | str:
         try:
             return repository.read_manifest(entry.name)
-        except (Damaged, NewerSchema) as error:
+        except (DamagedData, NewerSchema) as error:
             return str(error)
 
     return BackupListing(
-        tuple(zip(backups.entries, parallel.read(load_manifest_or_error, backups.entries, PARALLEL_READS), strict=True)),
+        tuple(
+            zip(backups.entries, parallel.map_in_threads(load_manifest_or_error, backups.entries, PARALLEL_READS), strict=True)
+        ),
         backups.listed_at,
     )
 
@@ -93,7 +95,7 @@ def format_listing_as_text(listing: BackupListing) -> str:
         TABLE_HEADER,
         *(_format_table_row(entry, manifest, listing.listed_at, several_clusters) for entry, manifest in listing.rows),
     ]
-    lines = table(rows)
+    lines = format_table(rows)
     if isinstance(listing.stream_coverage, Unknown):
         lines.append(f"the stream is unknown: {listing.stream_coverage.why}")
     elif listing.stream_coverage is not None:
@@ -145,38 +147,40 @@ def format_prune_plan_as_json(plan: PrunePlan) -> str:
 
 
 def _format_table_row(entry: BackupEntry, manifest: Manifest | str, now: float, several_clusters: bool) -> tuple[str, ...]:
-    age = span(now - entry.started_at)
+    age = format_duration(now - entry.started_at)
     if entry.damaged_at:
         verified = "DAMAGED"
     elif entry.verified_at:
-        verified = instant(entry.verified_at)
+        verified = format_time(entry.verified_at)
     else:
         verified = "no"
     if isinstance(manifest, str):
         return entry.name, age, "?", "?", "?", "?", verified, manifest
-    remarks = [f"current as of {instant(entry.confirmed_current_at)}"] if entry.confirmed_current_at else []
+    remarks = [f"current as of {format_time(entry.confirmed_current_at)}"] if entry.confirmed_current_at else []
     if entry.drill_passed_at:
-        remarks.append(f"drilled {instant(entry.drill_passed_at)}")
+        remarks.append(f"drilled {format_time(entry.drill_passed_at)}")
     if entry.drill_differed_at:
-        remarks.append(f"DIFFERED in the drill of {instant(entry.drill_differed_at)}")
+        remarks.append(f"DIFFERED in the drill of {format_time(entry.drill_differed_at)}")
     if not manifest.had_quorum:
         remarks.append("made without a quorum")
     if several_clusters:
-        remarks.append(f"of cluster {manifest.cluster_id}" + (f" in {readable(manifest.region)}" if manifest.region else ""))
-    sizes = mib(manifest.uncompressed_bytes), mib(manifest.size)
+        remarks.append(
+            f"of cluster {manifest.cluster_id}" + (f" in {escape_unprintable(manifest.region)}" if manifest.region else "")
+        )
+    sizes = format_size(manifest.uncompressed_bytes), format_size(manifest.size)
     return entry.name, age, f"0x{manifest.last:x}", *sizes, manifest.mode, verified, "; ".join(remarks)
 
 
 def _build_json_object(entry: BackupEntry, manifest: Manifest | str, now: float) -> dict[str, object]:
     marker_fields = {
         "name": entry.name,
-        "time": instant(entry.started_at),
+        "time": format_time(entry.started_at),
         "age": round(now - entry.started_at),
-        "verified": instant(entry.verified_at) if entry.verified_at else None,
-        "damaged": instant(entry.damaged_at) if entry.damaged_at else None,
-        "drilled": instant(entry.drill_passed_at) if entry.drill_passed_at else None,
-        "differs": instant(entry.drill_differed_at) if entry.drill_differed_at else None,
-        "current": instant(entry.confirmed_current_at) if entry.confirmed_current_at else None,
+        "verified": format_time(entry.verified_at) if entry.verified_at else None,
+        "damaged": format_time(entry.damaged_at) if entry.damaged_at else None,
+        "drilled": format_time(entry.drill_passed_at) if entry.drill_passed_at else None,
+        "differs": format_time(entry.drill_differed_at) if entry.drill_differed_at else None,
+        "current": format_time(entry.confirmed_current_at) if entry.confirmed_current_at else None,
     }
     if isinstance(manifest, str):
         return marker_fields | {"error": manifest}

@@ -6,7 +6,7 @@ from contextlib import contextmanager
 from zkboot import files
 from zkboot.backup.verify import LogCallback
 from zkboot.errors import UnknownFact
-from zkboot.loop.lock import node_lock
+from zkboot.loop.lock import hold_node_lock
 from zkboot.model import Quorum, Role
 from zkboot.policy.terms import majority_of
 from zkboot.settings.loading import Settings
@@ -40,7 +40,7 @@ def keep_server_stopped(
     killed here, the lock becomes free, and the next cycle starts the server. Raises UnknownFact if the server must not be stopped
     now.
     """
-    with node_lock(settings.node.state_dir, settings.timing.start_limit, log, world.clock):
+    with hold_node_lock(settings.node.state_dir, settings.timing.start_limit, log, world.clock):
         node = observe_node()
         reason = reason_not_to_stop(node.quorum, node.server_id)
         if not reason and has_pending_reconfiguration(settings):
@@ -71,5 +71,5 @@ def start_server_again(world: World, settings: Settings, log: LogCallback) -> No
 
 
 def has_pending_reconfiguration(settings: Settings) -> bool:
-    with files.unknown_on_error():
+    with files.os_errors_as_unknown_fact():
         return files.exists(next_file_path(settings.node.conf_dir))

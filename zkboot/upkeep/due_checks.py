@@ -24,7 +24,7 @@ def seconds_overdue_by_age(repository: BackupRepository, settings: Settings, bac
     """
     overdue = schedule.seconds_backup_overdue(backups, interval)
     if backups.newest_undamaged is None:
-        with files.unknown_on_error():
+        with files.os_errors_as_unknown_fact():
             cached = age_file.read_newest_backup(settings.node.state_dir)
         return max(backups.listed_at - cached.as_of, 0.0) if cached else overdue
     return max(overdue, 0.0) if is_backup_of_older_generation(repository, settings, backups) else overdue
@@ -51,7 +51,7 @@ def seconds_overdue_by_stream_size(repository: BackupRepository, settings: Setti
     snapshot_bytes = manifest.files[0].size
     log_bytes = sum(file.size for file in manifest.files[1:])
     max_stream_bytes = schedule.max_stream_bytes_between_backups(snapshot_bytes, log_bytes)
-    with files.unknown_on_error():
+    with files.os_errors_as_unknown_fact():
         logs = logs_replayed_after(
             manifest.last, data_files.list_data_files(f"{settings.node.log_dir}/version-2", data_files.LOG_PREFIX)
         )
@@ -79,7 +79,7 @@ def reason_to_defer_backup(node: NodeFacts, backups: Catalogue, overdue: float) 
 
 def read_node_if_first_in_order(world: World, settings: Settings) -> NodeFacts | None:
     """Return this node's facts if the node ranks first for backups and is not terminating, else None. Raises UnknownFact."""
-    if world.metadata.terminating():
+    if world.metadata.is_terminating():
         return None
     node = read_node_facts(world, settings)
     return None if node.quorum is None or schedule.reason_to_wait_for_other_members(node.quorum, node.server_id, 0.0) else node
@@ -104,7 +104,7 @@ def is_termination_stalled(world: World, settings: Settings, now: float) -> bool
     the instance with its data, which may be the last data that exists.
     """
     try:
-        wait = world.group.wait(settings.aws.termination_hook)
+        wait = world.group.get_hook_wait_period(settings.aws.termination_hook)
     except UnknownFact:
         return True
-    return wait is not None and now - wait.began > schedule.TIMER_PERIOD_SECONDS
+    return wait is not None and now - wait.started_at > schedule.TIMER_PERIOD_SECONDS

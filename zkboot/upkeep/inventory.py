@@ -12,7 +12,7 @@ from zkboot.backup.catalogue import BackupEntry, Catalogue
 from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import BackupRepository
 from zkboot.backup.verify import LogCallback
-from zkboot.errors import Damaged
+from zkboot.errors import DamagedData
 from zkboot.restore import drill, stream_continuity
 from zkboot.settings.loading import Settings
 from zkboot.upkeep import schedule
@@ -43,7 +43,7 @@ def list_own_backups(
     backups = repository.list_backups()
     identity = read_disk_identity(settings)
 
-    def mark_and_fail(entry: BackupEntry, damage: Damaged) -> None:
+    def mark_and_fail(entry: BackupEntry, damage: DamagedData) -> None:
         repository.mark_damaged(entry.name, os.uname().nodename, damage)
         raise damage
 
@@ -81,7 +81,7 @@ def update_age_file(
     newest = backups.newest_verified
     as_of = newest.complete_as_of if newest else backups.listed_at
     newest_backup = age_file.NewestBackup(newest.name if newest else None, as_of, backups.listed_at, gap)
-    with files.unknown_on_error():
+    with files.os_errors_as_unknown_fact():
         age_file.write_newest_backup(
             settings.node.state_dir,
             newest_backup._replace(drill=describe_drill_problem(settings, primary_backups) if primary_backups else None),

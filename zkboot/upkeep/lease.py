@@ -12,10 +12,10 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from typing import Any, TypeVar
 
-from zkboot.errors import Stale, UnknownFact, ZkbootError
+from zkboot.errors import StaleState, UnknownFact, ZkbootError
 from zkboot.record import store as records
 from zkboot.steps import step
-from zkboot.world import Store, Stored
+from zkboot.world import StateStore, StoredObject
 
 SCHEMA = 1
 T = TypeVar("T")
@@ -36,7 +36,7 @@ def lease_key(cluster: str, name: str = BACKUP_LEASE) -> str:
     return f"control/{cluster}/{name}.json"
 
 
-def can_acquire_lease(stored: Stored | None, candidate: str) -> bool:
+def can_acquire_lease(stored: StoredObject | None, candidate: str) -> bool:
     """Whether the candidate may acquire the lease.
 
     It may if no node holds the lease, if the candidate already holds it (its zkboot was killed), or if the lease has expired.
@@ -53,7 +53,7 @@ class Lease:
     elsewhere.
     """
 
-    def __init__(self, store: Store, key: str, holder: str) -> None:
+    def __init__(self, store: StateStore, key: str, holder: str) -> None:
         self._store = store
         self._key = key
         self._holder = holder
@@ -73,7 +73,7 @@ class Lease:
         self.last_upload_key = _parse_holder_and_upload(stored)[1] if stored else ""
         try:
             self._compare_and_set(self._holder, stored.etag if stored else "")
-        except Stale as error:
+        except StaleState as error:
             raise LeaseTaken("another node has just begun to work on the backups; this node did nothing") from error
         written = self._store.get(self._key)
         if written is None or written.etag != self._etag:
@@ -93,8 +93,8 @@ class Lease:
         with self._lock:
             try:
                 self._compare_and_set(self._holder, self._etag)
-            except Stale as error:
-                raise Stale(
+            except StaleState as error:
+                raise StaleState(
                     "another node has taken over the backups, because this node did not renew its lease in time; this node stops"
                 ) from error
 
@@ -105,11 +105,11 @@ class Lease:
     def _compare_and_set(self, holder: str, etag: str) -> None:
         """Write the lease by compare-and-set. `etag` is "" if the lease's object does not exist yet."""
         fields = {"schema": SCHEMA, "holder": holder, "upload": self.last_upload_key, "nonce": secrets.token_hex(8)}
-        self._etag = records.put_own(self._store, self._key, json.dumps(fields).encode(), etag)
+        self._etag = records.put_and_confirm(self._store, self._key, json.dumps(fields).encode(), etag)
 
 
 @contextmanager
-def hold_lease(store: Store, cluster: str, holder: str, name: str = BACKUP_LEASE) -> Iterator[tuple[Lease, float]]:
+def hold_lease(store: StateStore, cluster: str, holder: str, name: str = BACKUP_LEASE) -> Iterator[tuple[Lease, float]]:
     """Hold the lease until the context ends. Yield the lease, and the time of the store's clock when it was acquired.
 
     A thread renews the lease until the context ends. Then the lease is released.
@@ -125,7 +125,7 @@ def hold_lease(store: Store, cluster: str, holder: str, name: str = BACKUP_LEASE
     finally:
         ended.set()
         renewal.join()
-        with suppress(Stale, UnknownFact):  # a lease that is not released expires
+        with suppress(StaleState, UnknownFact):  # a lease that is not released expires
             lease.release()
 
 
@@ -133,13 +133,13 @@ def _renew_until_ended(lease: Lease, ended: threading.Event) -> None:
     while not ended.wait(RENEW_INTERVAL_SECONDS):
         try:
             lease.renew()
-        except Stale:
+        except StaleState:
             return  # the holder notices the loss when it renews the lease before its commit
         except UnknownFact:
             continue
 
 
-def _parse_holder_and_upload(stored: Stored) -> tuple[str, str]:
+def _parse_holder_and_upload(stored: StoredObject) -> tuple[str, str]:
     """Return the lease's holder ("" if there is none), and the key of the tarball whose upload began last."""
     try:
         document: Any = json.loads(stored.body)
@@ -154,7 +154,7 @@ def try_or_log(failure_message: str, work: Callable[[], T], log: Callable[[str],
     """Run work whose failure must not stop the backup itself. A failure is logged and gives None, and a later run tries again."""
     try:
         return work()
-    except Stale:
+    except StaleState:
         raise
     except ZkbootError as error:
         log(f"{failure_message}: {error}")

@@ -5,7 +5,7 @@ from typing import NamedTuple
 from zkboot import files
 from zkboot.errors import UnknownFact
 from zkboot.loop import quorum_discovery
-from zkboot.loop.vitals import pulse_of
+from zkboot.loop.server_health import try_health_probe
 from zkboot.model import ClusterIdentity, ClusterRecord, Configuration, Disk, DiskData, DiskState, LocalNode, Quorum, Unknown
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
@@ -38,13 +38,13 @@ class NodeFacts(NamedTuple):
 
 def read_node_facts(world: World, settings: Settings) -> NodeFacts:
     """Collect the facts about this node. Raises UnknownFact if the node has no data of the cluster in the cluster record."""
-    me = world.metadata.me()
-    with files.unknown_on_error():
+    me = world.metadata.get_instance_identity()
+    with files.os_errors_as_unknown_fact():
         generation = GenerationFile.read(settings.node.data_dir)
         committed = dynamic_config.read_committed(settings.node.conf_dir)
     if generation is None:
         raise UnknownFact(f"{settings.node.data_dir} holds no data of a cluster: there is nothing to back up")
-    recorded = records.read(world.store, settings.cluster)
+    recorded = records.read_record(world.store, settings.cluster)
     record = recorded[0] if recorded else None
     disk = Disk(
         DiskState.DATA,
@@ -52,7 +52,7 @@ def read_node_facts(world: World, settings: Settings) -> NodeFacts:
         server_id=generation.server_id,
         data=DiskData(0, 0, folder_contents.EMPTY_DATABASE_ZXID, committed),
     )
-    peers = world.server.ask(quorum_discovery.candidates(me, disk, record, Unknown("not asked")))
+    peers = world.server.query_stats(quorum_discovery.candidate_addresses(me, disk, record, Unknown("not asked")))
     observed_quorum, _ = quorum_discovery.find_quorum(world, me, disk, record, peers)
     if record is not None and not data_belongs_to_cluster(generation.identity, record, observed_quorum):
         raise UnknownFact(
@@ -72,7 +72,7 @@ def require_no_divergence(world: World, node: NodeFacts) -> None:
     own_server = node.quorum.configuration.find_server(node.server_id) if node.quorum and node.server_id else None
     if node.quorum is None or own_server is None:
         return
-    probe = pulse_of(world, own_server.address)
+    probe = try_health_probe(world, own_server.address)
     if probe is not None and probe.differs:
         raise UnknownFact(
             f"this node leaves the backup to another member: the tree of server {own_server.id} differs from that of the leader, "
@@ -109,13 +109,13 @@ def highest_applied_zxid(world: World, quorum: Quorum) -> int:
     If there was no write in the leader's epoch, the leader's zxid is only the epoch, with the counter 0. Then -1 is returned,
     because the members that serve with this leader have all earlier writes.
     """
-    peers = world.server.ask(frozenset(server.address for server in quorum.configuration.servers))
+    peers = world.server.query_stats(frozenset(server.address for server in quorum.configuration.servers))
     highest = max((peer.zxid for peer in peers.values() if peer is not None), default=folder_contents.EMPTY_DATABASE_ZXID)
     return highest if highest & 0xFFFFFFFF else folder_contents.EMPTY_DATABASE_ZXID
 
 
 def read_disk_identity(settings: Settings) -> ClusterIdentity | None:
     """Return the cluster id and generation of this node's data, or None if the node has no data. Raises UnknownFact."""
-    with files.unknown_on_error():
+    with files.os_errors_as_unknown_fact():
         generation = GenerationFile.read(settings.node.data_dir)
     return generation.identity if generation else None

@@ -87,7 +87,7 @@ def plan_prune(
     if primary_listing is not None:
         backup_catalogue = backup_catalogue.with_current_markers_from(entry for entry, _ in primary_listing.rows)
     backups = _require_readable_manifests(backup_listing.load_manifests(repository, backup_catalogue))
-    record, _ = records.read(world.store, settings.cluster) or (None, "")
+    record, _ = records.read_record(world.store, settings.cluster) or (None, "")
     own_cluster_id = _find_own_cluster_id(record, settings)
     prunable_ids = _prunable_cluster_ids(backups, own_cluster_id)
     keep_reasons = {

@@ -12,7 +12,7 @@ from zkboot.backup.catalogue import Catalogue
 from zkboot.backup.repository import BackupRepository
 from zkboot.backup.verify import LogCallback
 from zkboot.errors import UnknownFact
-from zkboot.loop.lock import node_lock
+from zkboot.loop.lock import hold_node_lock
 from zkboot.model import BackupSummary, QuarantineEntry
 from zkboot.restore.seed_files import summarize_backup
 from zkboot.settings.loading import Settings
@@ -33,7 +33,7 @@ def delete_superseded_data(
     """
     newest = backups.newest_verified
     node_quarantine = Quarantine(settings.node.data_dir, settings.node.data_log_dir, settings.node.conf_dir)
-    with files.unknown_on_error():
+    with files.os_errors_as_unknown_fact():
         node_quarantine.delete_marked_entries()  # finish a deletion that was interrupted
         if newest is None or not node_quarantine.list_complete_entries():
             return
@@ -51,7 +51,7 @@ def delete_superseded_data(
         if not list_superseded():
             return
         # If recovery does not succeed, perhaps because the disk is full, it holds the lock for a whole recover_interval.
-        with node_lock(settings.node.state_dir, 2 * settings.timing.recover_interval, log, world.clock):
+        with hold_node_lock(settings.node.state_dir, 2 * settings.timing.recover_interval, log, world.clock):
             if read_node_facts(world, settings).quorum is None:
                 raise UnknownFact("no quorum was found")
             for entry in list_superseded():

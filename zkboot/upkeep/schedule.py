@@ -2,7 +2,7 @@
 
 from zkboot.backup.catalogue import BackupEntry, Catalogue
 from zkboot.model import Quorum
-from zkboot.text import span
+from zkboot.text import format_duration
 
 # The longest time between two runs of the backup timer, with its random delay (zkboot-backup.timer).
 TIMER_PERIOD_SECONDS = 1200.0
@@ -81,7 +81,7 @@ def reason_drills_are_unhealthy(catalogue: Catalogue, interval: float) -> str:
         return ""
     overdue = seconds_drill_overdue(catalogue, interval)
     if overdue > DRILL_GRACE_SECONDS:
-        return f"no member has finished the drill that was due {span(overdue)} ago"
+        return f"no member has finished the drill that was due {format_duration(overdue)} ago"
     return ""
 
 

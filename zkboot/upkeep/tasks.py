@@ -15,7 +15,7 @@ from zkboot.restore import drill, scratch_server
 from zkboot.settings import sizing
 from zkboot.settings.loading import Settings
 from zkboot.stream.buckets import BackupBuckets
-from zkboot.text import span
+from zkboot.text import format_duration
 from zkboot.upkeep import backup_copies, due_checks, lease, prune, quarantine_cleanup, schedule
 from zkboot.upkeep.backup_creation import create_and_verify_backup
 from zkboot.upkeep.inventory import find_stream_gap, list_own_backups, update_age_file, was_drilled
@@ -46,7 +46,7 @@ def run_scheduled_backup(
     in the primary bucket is repeated while the copy bucket is slow.
     """
     if not settings.backup.interval:
-        with files.unknown_on_error():
+        with files.os_errors_as_unknown_fact():
             age_file.delete_age_file(settings.node.state_dir)
         log("no backup: backup.interval is 0, which switches scheduled backups off")
         if buckets.primary.stream_enabled:
@@ -62,7 +62,7 @@ def run_scheduled_backup(
         if buckets.copy is None:
             warn_if_moved(world, settings, log)
             return ""
-        return parallel.beside(
+        return parallel.run_with_heartbeat(
             partial(maintain_copies, world, buckets, settings, outcome, log),
             partial(try_or_log, "no backup is made now", back_up, log),
             schedule.DUE_CHECK_DURING_COPY_SECONDS,
@@ -95,11 +95,11 @@ def back_up_if_due(
         update_age_file(settings, backups, gap, backups)
     clean_quarantine = partial(quarantine_cleanup.delete_superseded_data, world, primary, settings, backups, log)
     try_or_log("archives of earlier data are not deleted", clean_quarantine, log)
-    terminating = world.metadata.terminating()
+    terminating = world.metadata.is_terminating()
     termination_stalled = terminating and due_checks.is_termination_stalled(world, settings, backups.listed_at)
     overdue, by_volume = compute_overdue_and_cause(primary, settings, backups, gap, termination_stalled, log)
     if overdue < 0 and not schedule.is_verification_overdue(backups):
-        log(f"no backup is due: the next one in {span(-overdue)}")
+        log(f"no backup is due: the next one in {format_duration(-overdue)}")
         return BackupOutcome(gap)
     if terminating and not termination_stalled:
         log("this node makes no backup: Auto Scaling is terminating this instance")
@@ -185,7 +185,7 @@ def warn_if_moved(world: World, settings: Settings, log: LogCallback) -> None:
     identity = read_disk_identity(settings)
     if identity is None:
         return
-    warning = world.backups.moved(identity.cluster_id)
+    warning = world.backups.describe_move(identity.cluster_id)
     if warning:
         log(f"WARNING: {warning}")
 
@@ -243,7 +243,7 @@ def run_scheduled_drill(world: World, primary: BackupRepository, settings: Setti
     overdue = schedule.seconds_drill_overdue(backups, interval)
     if backups.newest_undamaged is None or overdue < 0:
         log(
-            f"no drill is due: the next one in {span(-overdue)}"
+            f"no drill is due: the next one in {format_duration(-overdue)}"
             if backups.newest_undamaged
             else "no drill: there is no backup yet"
         )
@@ -262,6 +262,6 @@ def run_scheduled_drill(world: World, primary: BackupRepository, settings: Setti
 
 def run_manual_prune(world: World, primary: BackupRepository, settings: Settings, log: LogCallback) -> None:
     """Delete old backups now, because an operator asked for it."""
-    with lease.hold_lease(world.store, settings.cluster, world.metadata.me().instance_id) as (held_lease, _):
+    with lease.hold_lease(world.store, settings.cluster, world.metadata.get_instance_identity().instance_id) as (held_lease, _):
         if not prune.prune_and_merge(world, primary, settings, held_lease, log):
             log("nothing to delete: the retention rules keep every backup")

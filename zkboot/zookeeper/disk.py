@@ -53,10 +53,10 @@ class NodeDisk:
 
     # --- reading
 
-    def read(self) -> Disk:
+    def inspect(self) -> Disk:
         promised = True  # as long as this is unknown, the server stays stopped
         try:
-            with files.unknown_on_error():
+            with files.os_errors_as_unknown_fact():
                 promised = files.exists(self._promise_file)
                 self._require_data_folders()
                 quarantine_entries = self._quarantine.list_entries()
@@ -117,8 +117,8 @@ class NodeDisk:
 
     # --- repairing, quarantining and building
 
-    def mend(self) -> bool:
-        with files.unknown_on_error():
+    def repair_torn_logs(self) -> bool:
+        with files.os_errors_as_unknown_fact():
             if not self._contents_reader.read_contents().has_repairable_torn_log:
                 return False
             logs = data_files.list_data_files(f"{self._log_dir}/version-2", data_files.LOG_PREFIX)
@@ -131,8 +131,8 @@ class NodeDisk:
                 > 0
             )
 
-    def archive(self) -> QuarantineEntry | None:
-        with files.unknown_on_error():
+    def quarantine_data(self) -> QuarantineEntry | None:
+        with files.os_errors_as_unknown_fact():
             self._require_data_folders()
             unfinished = self._quarantine.find_unfinished_entry()
             self._quarantine.finish_pending_moves()
@@ -150,8 +150,8 @@ class NodeDisk:
             self._quarantine.finish_pending_moves()
             return entry
 
-    def bring_back(self, name: str) -> None:
-        with files.unknown_on_error():
+    def move_back_from_quarantine(self, name: str) -> None:
+        with files.os_errors_as_unknown_fact():
             self._require_data_folders()
             self._quarantine.finish_pending_moves()
             disk = self._read_or_raise_unknown()
@@ -160,8 +160,8 @@ class NodeDisk:
                 self._quarantine.begin_moving_entry_back(name)
                 self._quarantine.finish_pending_moves()
 
-    def adopt(self, identity: ClusterIdentity, server_id: int, configuration: Configuration) -> None:
-        with files.unknown_on_error():
+    def adopt_data(self, identity: ClusterIdentity, server_id: int, configuration: Configuration) -> None:
+        with files.os_errors_as_unknown_fact():
             disk = self._read_or_raise_unknown()
             if disk.state is not DiskState.DATA or disk.identity not in (None, identity):
                 raise ZkbootError(f"{self._data_dir} cannot be adopted: {disk.why or disk.identity or disk.state.value}")
@@ -169,30 +169,32 @@ class NodeDisk:
             self._write_myid_and_config(server_id, configuration)
             GenerationFile(identity, server_id, seeded=False).write(self._data_dir)
 
-    def build_empty(self, identity: ClusterIdentity, server_id: int, configuration: Configuration, epoch: int) -> None:
-        with files.unknown_on_error():
+    def build_empty_seed(self, identity: ClusterIdentity, server_id: int, configuration: Configuration, epoch: int) -> None:
+        with files.os_errors_as_unknown_fact():
             self._require_no_conflicting_data(identity, allow_same_generation=False)
             self._reset_to_empty()
             if epoch:
                 self._write_epoch_files(accepted=epoch, current=epoch)
             self._write_myid_and_config(server_id, configuration)
-            files.write(self._initialize_file, "")
+            files.write_atomically(self._initialize_file, "")
             GenerationFile(identity, server_id, seeded=True).write(self._data_dir)
 
     def build_joiner(self, identity: ClusterIdentity, server_id: int, configuration: Configuration) -> None:
         if configuration.find_server(server_id) is None:
             raise ZkbootError(f"server {server_id} cannot join: the configuration for it does not name it")
-        with files.unknown_on_error():
+        with files.os_errors_as_unknown_fact():
             disk = self._require_no_conflicting_data(identity, allow_same_generation=True)
             if disk.state is DiskState.EMPTY:
                 self._reset_to_empty()
-            files.remove(self._initialize_file)
+            files.remove_if_exists(self._initialize_file)
             self._write_myid_and_config(server_id, configuration)
             seeded = disk.state is DiskState.DATA and disk.seeded
             GenerationFile(identity, server_id, seeded, fenced=seeded and disk.fenced).write(self._data_dir)
 
-    def build_from_own(self, identity: ClusterIdentity, server_id: int, configuration: Configuration, epoch: int) -> None:
-        with files.unknown_on_error():
+    def build_seed_from_own_data(
+        self, identity: ClusterIdentity, server_id: int, configuration: Configuration, epoch: int
+    ) -> None:
+        with files.os_errors_as_unknown_fact():
             self._quarantine.finish_pending_moves()
             disk = self._read_or_raise_unknown()
             if disk.state is not DiskState.DATA or disk.data is None:
@@ -207,13 +209,13 @@ class NodeDisk:
             self._write_epoch_files(accepted=epoch, current=epoch)
             pending_config.set_files_aside(self._conf_dir)
             self._write_myid_and_config(server_id, configuration)
-            files.remove(self._initialize_file)
+            files.remove_if_exists(self._initialize_file)
             GenerationFile(identity, server_id, seeded=True).write(self._data_dir)
             SeedBuildJournal.remove(self._data_dir)
 
-    def rewind(self, epoch: int) -> str:
+    def expire_sessions_and_skip_sequences(self, epoch: int) -> str:
         skip_sequence_numbers = self._settings.ensemble.skip_sequence_numbers
-        with files.unknown_on_error():
+        with files.os_errors_as_unknown_fact():
             return session_reset.write_reset_log(
                 self._settings.node,
                 self._contents_reader.max_record_bytes,
@@ -223,15 +225,15 @@ class NodeDisk:
                 self._contents_reader.choose_contents_for_start(),
             )
 
-    def fence(self) -> None:
-        with files.unknown_on_error():
+    def mark_commit_point_passed(self) -> None:
+        with files.os_errors_as_unknown_fact():
             generation = GenerationFile.read(self._data_dir)
             if generation is None or not generation.seeded:
                 raise ZkbootError(f"{self._data_dir} was not built by this node as a seed: nothing to fence")
             generation._replace(fenced=True).write(self._data_dir)
 
-    def mark_over(self) -> None:
-        with files.unknown_on_error():
+    def mark_generation_replaced(self) -> None:
+        with files.os_errors_as_unknown_fact():
             generation = GenerationFile.read(self._data_dir)
             if generation is None:
                 raise ZkbootError(f"{self._data_dir} belongs to no generation: nothing to mark")
@@ -252,7 +254,7 @@ class NodeDisk:
         return disk
 
     def _read_or_raise_unknown(self) -> Disk:
-        disk = self.read()
+        disk = self.inspect()
         if disk.state is DiskState.UNKNOWN:
             raise UnknownFact(disk.why)
         return disk
@@ -261,7 +263,7 @@ class NodeDisk:
         """Write myid, then the committed configuration. The caller writes the generation file after them."""
         for folder in (self._data_dir, self._log_dir, self._conf_dir):
             files.make_folder(folder)
-        files.write(f"{self._data_dir}/myid", f"{server_id}\n")
+        files.write_atomically(f"{self._data_dir}/myid", f"{server_id}\n")
         dynamic_config.write_committed(self._conf_dir, members)
 
     def _reset_to_empty(self) -> None:
@@ -269,12 +271,12 @@ class NodeDisk:
         GenerationFile.remove(self._data_dir)
         SeedBuildJournal.remove(self._data_dir)
         startup_digest_check.remove_trace_and_verdict(self._data_dir)
-        files.remove(self._initialize_file)
+        files.remove_if_exists(self._initialize_file)
         self._quarantine.clear_leftover_files(time.time())
         if dynamic_config.read_committed_config_path(self._conf_dir) is not None:
             dynamic_config.set_committed_config_path(self._conf_dir, None)
         for name in dynamic_config.list_dynamic_file_names(self._conf_dir):
-            files.remove(f"{self._conf_dir}/{name}")
+            files.remove_if_exists(f"{self._conf_dir}/{name}")
 
     def _write_epoch_files(self, accepted: int, current: int) -> None:
         """Write both epoch files, in the order that never leaves the accepted epoch below the current epoch.
@@ -286,37 +288,37 @@ class NodeDisk:
         epoch_on_disk = self._contents_reader.read_contents().current_epoch
         epoch_files = [(ACCEPTED_EPOCH_FILE, accepted), (CURRENT_EPOCH_FILE, current)]
         for name, epoch in epoch_files if current >= epoch_on_disk else reversed(epoch_files):
-            files.write(f"{folder}/{name}", f"{epoch}\n")
+            files.write_atomically(f"{folder}/{name}", f"{epoch}\n")
 
     # --- the start
 
-    def prepare_start(self, digest: str | None, aside: bool, znodes: int = 0) -> None:
-        with files.unknown_on_error():
+    def write_server_config(self, super_digest: str | None, set_pending_aside: bool, znode_count: int = 0) -> None:
+        with files.os_errors_as_unknown_fact():
             self._require_data_folders()
             self._quarantine.finish_pending_moves()
             self._roll_back_unfinished_build()
             startup_digest_check.remove_trace_and_verdict(self._data_dir)
-            if aside:
+            if set_pending_aside:
                 pending_config.set_files_aside(self._conf_dir)
             else:
                 pending_config.sync_files_before_start(self._conf_dir)
-            digest = digest or zoo_cfg.read_super_digest(self._conf_dir)
-            if digest is None:
+            super_digest = super_digest or zoo_cfg.read_super_digest(self._conf_dir)
+            if super_digest is None:
                 raise UnknownFact(f"{self._conf_dir}/zoo.cfg has no super digest yet, and zkboot did not get the super password")
             disk_contents = self.prepare_snapshots_for_start()
             zookeeper = self._settings.zookeeper
             tree_bytes = disk_contents.snapshot.size if disk_contents.snapshot else sizing.largest_tree(zookeeper.heap)
             init_limit = sizing.init_limit(tree_bytes, zookeeper.tick_time)
-            znodes = znodes or (disk_contents.snapshot.znode_count if disk_contents.snapshot else 0)
+            znode_count = znode_count or (disk_contents.snapshot.znode_count if disk_contents.snapshot else 0)
             text = zoo_cfg.render_zoo_cfg(
-                self._settings, init_limit, digest, dynamic_config.read_committed_config_path(self._conf_dir), znodes
+                self._settings, init_limit, super_digest, dynamic_config.read_committed_config_path(self._conf_dir), znode_count
             )
             files.make_folder(self._conf_dir)
             zoo_cfg.write_zoo_cfg(self._conf_dir, text)
 
     def prepare_snapshots_for_start(self) -> folder_contents.FolderContents:
         """Prepare the snapshots for a start, as `DataFolderReader.prepare_snapshots_for_start` describes."""
-        with files.unknown_on_error():
+        with files.os_errors_as_unknown_fact():
             return self._contents_reader.prepare_snapshots_for_start()
 
     def _roll_back_unfinished_build(self) -> None:
@@ -327,7 +329,7 @@ class NodeDisk:
         if not build.is_build_finished(GenerationFile.read(self._data_dir)):
             self._write_epoch_files(accepted=build.accepted_epoch, current=build.current_epoch)
             if build.server_id is not None:
-                files.write(f"{self._data_dir}/myid", f"{build.server_id}\n")
+                files.write_atomically(f"{self._data_dir}/myid", f"{build.server_id}\n")
             if build.committed is not None:
                 dynamic_config.write_committed(self._conf_dir, build.committed)
             if build.pending is not None:
@@ -340,20 +342,20 @@ class NodeDisk:
     def _promise_file(self) -> str:
         return f"{self._state_dir}/promise"
 
-    def promise(self) -> None:
-        with files.unknown_on_error():
+    def record_promise(self) -> None:
+        with files.os_errors_as_unknown_fact():
             files.make_folder(self._state_dir)
-            files.write(self._promise_file, "")
+            files.write_atomically(self._promise_file, "")
 
-    def release(self) -> None:
-        with files.unknown_on_error():
-            files.remove(self._promise_file)
+    def clear_promise(self) -> None:
+        with files.os_errors_as_unknown_fact():
+            files.remove_if_exists(self._promise_file)
             if os.path.isdir(self._state_dir):
-                files.sync_folder(self._state_dir)
+                files.fsync_folder(self._state_dir)
 
-    def load(self) -> dict[str, object]:
+    def load_node_state(self) -> dict[str, object]:
         return node_state_file.read_node_state(self._settings.node)
 
-    def save(self, state: dict[str, object]) -> None:
-        with files.unknown_on_error():
+    def save_node_state(self, state: dict[str, object]) -> None:
+        with files.os_errors_as_unknown_fact():
             node_state_file.write_node_state(self._settings.node, state)

@@ -7,7 +7,7 @@ from typing import TypeVar
 from zkboot import files
 from zkboot.errors import SettingsError, UnknownFact
 from zkboot.model import CanaryComparison, ClusterIdentity, Configuration, Mode, ProbeResult, Reconfiguration, ServerProcess
-from zkboot.node_protocols import PLAIN, Peer, Tls, View
+from zkboot.node_protocols import NO_TLS, ConfigurationAndIdentity, ServerStats, TlsApi
 from zkboot.settings.keys import Settings
 from zkboot.zookeeper.config import dynamic_config
 from zkboot.zookeeper.process import server_service
@@ -22,7 +22,7 @@ class NodeServer:
     def __init__(
         self,
         settings: Settings,
-        tls: Tls = PLAIN,
+        tls: TlsApi = NO_TLS,
         password: ensemble_requests.PasswordFetcher = lambda: None,
         former_password: ensemble_requests.PasswordFetcher = lambda: None,
     ) -> None:
@@ -34,24 +34,24 @@ class NodeServer:
         self._client_port = settings.zookeeper.client_port
         self._client_timeout = settings.timing.client_timeout
 
-    def process(self, patient: bool = False) -> ServerProcess:
-        with files.unknown_on_error():
+    def inspect_process(self, wait_longer: bool = False) -> ServerProcess:
+        with files.os_errors_as_unknown_fact():
             age = self._service.uptime_seconds()
             if age is None:
                 self._service.check_can_start()  # a node that can never serve must not report or claim anything
                 return ServerProcess(running=False, out_of_memory=self._service.ran_out_of_memory())
             mode = self._query_local_server_mode(
-                self._settings.timing.ask_timeout + (four_letter_words.EXTRA_WAIT_SECONDS if patient else 0)
+                self._settings.timing.ask_timeout + (four_letter_words.EXTRA_WAIT_SECONDS if wait_longer else 0)
             )
             return ServerProcess(
                 running=True, age=age, mode=mode or Mode.NONE, io_bytes=self._service.total_io_bytes(), unresponsive=mode is None
             )
 
-    def pulse(self, address: str) -> ProbeResult | None:
-        with files.unknown_on_error():
+    def probe_health(self, address: str) -> ProbeResult | None:
+        with files.os_errors_as_unknown_fact():
             return health_probe.probe_member(self._settings, address)
 
-    def watch_connections(self) -> None:
+    def set_quorum_tcp_timeouts(self) -> None:
         tcp_timeouts.apply_to_quorum_connections(self._settings)
 
     def start(self) -> None:
@@ -60,46 +60,46 @@ class NodeServer:
     def stop(self) -> None:
         self._service.stop()
 
-    def ask(self, addresses: frozenset[str]) -> dict[str, Peer | None]:
+    def query_stats(self, addresses: frozenset[str]) -> dict[str, ServerStats | None]:
         answers = four_letter_words.query_server_stats(
             [(address, self._client_port) for address in addresses], self._settings.timing.ask_timeout
         )
         return {address: peer for (address, _), peer in answers.items()}
 
-    def view(self, address: str) -> View:
+    def read_configuration_and_identity(self, address: str) -> ConfigurationAndIdentity:
         request = partial(
             ensemble_requests.read_configuration_and_identity,
             address,
             self._client_port,
             self._client_timeout,
-            self._tls.to_connect(),
+            self._tls.client_options(),
         )
         return self._with_former_password_fallback(lambda: request(self._fetch_password), lambda former: request(lambda: former))
 
-    def compare(self, address: str, leader: str) -> CanaryComparison:
+    def compare_with_leader(self, address: str, leader_address: str) -> CanaryComparison:
         # A server that syncs with the leader during writes counts digest mismatches until it has these writes too. So only new
         # mismatches count here.
-        leader_stats = self.ask(frozenset({leader}))[leader]
+        leader_stats = self.query_stats(frozenset({leader_address}))[leader_address]
         mntr_before = self._fetch_mntr(address)
-        self.view(address)
-        member_stats = self.ask(frozenset({address}))[address]
-        leader_mntr = self._fetch_mntr(leader)
+        self.read_configuration_and_identity(address)
+        member_stats = self.query_stats(frozenset({address}))[address]
+        leader_mntr = self._fetch_mntr(leader_address)
         mntr_after = self._fetch_mntr(address)
         if leader_stats is None or member_stats is None or not mntr_before or not mntr_after or not leader_mntr:
-            unresponsive = leader if leader_stats is None or not leader_mntr else address
+            unresponsive = leader_address if leader_stats is None or not leader_mntr else address
             raise UnknownFact(f"{unresponsive} does not answer `srvr` and `mntr`")
-        probe = self.pulse(address)
+        probe = self.probe_health(address)
         return CanaryComparison(
             version=mntr_after["zk_version"].partition("-")[0],
             leaders_version=leader_mntr["zk_version"].partition("-")[0],
-            behind=member_stats.behind(leader_stats),
+            behind=member_stats.transactions_behind(leader_stats),
             mismatches=digest_mismatch_count(mntr_after) - digest_mismatch_count(mntr_before) if probe and probe.differs else 0,
         )
 
     def reconfigure(
-        self, address: str, password: str, change: Reconfiguration, done: Callable[[], None] = lambda: None
+        self, address: str, password: str, change: Reconfiguration, on_committed: Callable[[], None] = lambda: None
     ) -> Configuration:
-        tls = self._tls.to_connect()
+        tls = self._tls.client_options()
         request = partial(
             ensemble_requests.reconfigure_ensemble,
             address,
@@ -107,27 +107,29 @@ class NodeServer:
             self._client_timeout,
             change=change,
             tls=tls,
-            on_committed=done,
+            on_committed=on_committed,
         )
         return self._with_former_password_fallback(lambda: request(password), request)
 
-    def prove(self, address: str, password: str, identity: ClusterIdentity, former: ClusterIdentity | None = None) -> None:
-        tls = self._tls.to_connect()
+    def write_identity_znode(
+        self, address: str, password: str, identity: ClusterIdentity, restored_identity: ClusterIdentity | None = None
+    ) -> None:
+        tls = self._tls.client_options()
         # The configuration is hidden only with both a DNS name and TLS. Without a DNS name, clients need the members' addresses.
         # Without a certificate, an older zkboot could not read the hidden configuration.
         member_subject = f"CN=member,O={self._settings.cluster}" if tls and self._settings.dns.name else ""
         ensemble_requests.write_identity_znode(
-            address, self._client_port, self._client_timeout, password, identity, former, tls, member_subject
+            address, self._client_port, self._client_timeout, password, identity, restored_identity, tls, member_subject
         )
 
-    def confirm(self, address: str, identity: ClusterIdentity) -> None:
+    def confirm_quorum(self, address: str, identity: ClusterIdentity) -> None:
         request = partial(
             ensemble_requests.confirm_quorum_and_identity,
             address,
             self._client_port,
             self._client_timeout,
             identity,
-            self._tls.to_connect(),
+            self._tls.client_options(),
         )
         self._with_former_password_fallback(lambda: request(self._fetch_password), lambda former: request(lambda: former))
 

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from tests.lab.machines import Machine
 from zkboot import __version__
-from zkboot.loop.say import REPEAT
+from zkboot.loop.cycle_log import REPEAT_INTERVAL_SECONDS
 
 STAMP = re.compile(r"(?P<at>\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ) (?P<sentence>.*?)(?P<again> \(for \d+ s\))?")
 # A real cloud-init also writes these lines.
@@ -90,7 +90,7 @@ def hold(lines: list[str], *story: Line) -> None:
     rest = list(story)
     for said in told(lines):
         times = before.setdefault(said.sentence, [])
-        recent = [at for at in times if said.at - at < REPEAT - 1]  # the log has whole seconds
+        recent = [at for at in times if said.at - at < REPEAT_INTERVAL_SECONDS - 1]  # the log has whole seconds
         assert len(recent) <= bool(OF_BOTH.match(said.sentence)), f"{said.sentence!r} is said twice:\n{shown}"
         assert times or not said.again, f"{said.sentence!r} is new, and said as if it lasted:\n{shown}"
         times.append(said.at)

@@ -17,7 +17,7 @@ from tests.lab.full.way_out import WayOut
 from tests.lab.group import Group
 from tests.lab.region import REGION
 from tests.lab.story import LONG, created_once, every_write_kept, hear, record
-from zkboot.errors import DONE
+from zkboot.errors import EXIT_DONE
 
 pytestmark = pytest.mark.long  # CI applies the module in the tutorial
 
@@ -76,7 +76,7 @@ def ships_its_journal(zk: Group) -> None:
 
 def backs_up(zk: Group) -> None:
     machine = zk.followers()[0]
-    zk.wait_until(lambda: machine.zkboot("backup").returncode == DONE, "a backup is made")
+    zk.wait_until(lambda: machine.zkboot("backup").returncode == EXIT_DONE, "a backup is made")
     assert zk.region.objects(f"backups/{zk.plan.cluster}/", zk.plan.bucket)
     zk.wait_until(lambda: zk.region.objects(f"streams/{zk.plan.cluster}/", zk.plan.bucket), "transactions are sent")
 
@@ -87,7 +87,7 @@ def asks_the_proxy_for_aws_alone(zk: Group, proxy: WayOut) -> None:
     assert isinstance(machine, FullMachine)
     # Many images have these variables in /etc/environment, for the commands that an operator types.
     typed = ("env", f"http_proxy={proxy.url}", f"https_proxy={proxy.url}", "zkboot", "status")
-    zk.wait_until(lambda: machine.run(*typed).returncode == DONE, "`zkboot status` finds nothing to wait for")
+    zk.wait_until(lambda: machine.run(*typed).returncode == EXIT_DONE, "`zkboot status` finds nothing to wait for")
     hosts = ("autoscaling", "ec2", "logs", "ssm", f"{zk.plan.bucket}.s3")
     assert proxy.requests() == {f"CONNECT {host}.{REGION}.amazonaws.com:443" for host in hosts}
     for machine in zk.living:

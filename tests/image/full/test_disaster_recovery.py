@@ -30,7 +30,7 @@ from tests.lab.group import Group
 from tests.lab.iam import ACCOUNT, OTHER_ADMIN_KEY
 from tests.lab.story import hear, record
 from zkboot.stream import segments
-from zkboot.text import instant
+from zkboot.text import format_time
 
 HOME, THERE, THIRD, CLEAN = "eu-west-2", "eu-central-1", "us-west-2", "us-east-2"
 COPIES = "orders-copies"
@@ -304,7 +304,7 @@ def find_the_last_whole_copy(walk: Walk) -> None:
     walk.copies.apply(writers={}, readers={"orders": [ONCALL, role(CLEAN)]})
     walk.allow(json.dumps({"Version": "2012-10-17", "Statement": vault.reading(COPIES, "orders")}))
     walk.type(f"zkboot verify --from {PLACE}", code=1)
-    then = f"--from {PLACE} --as-of {instant(walk.began.second)}"
+    then = f"--from {PLACE} --as-of {format_time(walk.began.second)}"
     assert "verified" in walk.type(f"zkboot verify {then}")
     assert "created" in walk.type(f"zkboot history /configs/app {then} --of {walk.ids[THIRD]}")
 
@@ -317,7 +317,7 @@ def a_clean_account(walk: Walk) -> None:
 def replace_its_data(walk: Walk) -> None:
     assert walk.began is not None
     walk.turn_to(CLEAN)
-    then = f"--from {PLACE} --as-of {instant(walk.began.second)} --of {walk.ids[THIRD]}"
+    then = f"--from {PLACE} --as-of {format_time(walk.began.second)} --of {walk.ids[THIRD]}"
     walk.type(f"zkboot restore {then} --replace-live --cluster orders --confirm orders", aws_region=CLEAN)
     lost = walk.began.lost_seconds(walk.zk(CLEAN))
     print(f"the writes of {lost:.2f} s before the break-in are lost, with a load of {os.getloadavg()[0]:.1f}")

@@ -10,7 +10,7 @@ import pytest
 
 from tests.lab.full.machine import FullMachine
 from tests.lab.group import Group
-from zkboot.errors import DONE, WAITING
+from zkboot.errors import EXIT_DONE, EXIT_WAITING
 from zkboot.monitoring import metrics
 
 UNIT = "zkboot-logs.service"
@@ -39,8 +39,8 @@ def machines(zk: Group) -> list[FullMachine]:
 def told_by_zkboot(zk: Group, *options: str) -> str:
     """Return the output of `zkboot logs`, typed on the first machine. Try again if AWS could not be asked."""
     asked = ("zkboot", "logs", "--since", "1d", *options)
-    done = zk.wait_until(lambda: (done := machines(zk)[0].run(*asked)).returncode != WAITING and done, "AWS answers")
-    assert done.returncode == DONE, done.stdout
+    done = zk.wait_until(lambda: (done := machines(zk)[0].run(*asked)).returncode != EXIT_WAITING and done, "AWS answers")
+    assert done.returncode == EXIT_DONE, done.stdout
     return str(done.stdout)
 
 

@@ -20,7 +20,7 @@ from tests.lab.group import Group
 from tests.lab.machines import CHECKOUT
 from tests.lab.region import REGION
 from tests.lab.story import LONG, every_write_kept, record
-from zkboot.errors import DONE
+from zkboot.errors import EXIT_DONE
 from zkboot.settings.keys import Timing, Zookeeper
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(3600)]
@@ -62,7 +62,7 @@ def applied(
 def on_member(zk: Group, *words: str) -> str:
     """Repeat a command until it succeeds: a timer's own may hold the lock."""
     member = zk.followers()[0]
-    return zk.wait_until(lambda: (done := member.zkboot(*words)).returncode == DONE and done.stdout, " ".join(words), LONG)
+    return zk.wait_until(lambda: (done := member.zkboot(*words)).returncode == EXIT_DONE and done.stdout, " ".join(words), LONG)
 
 
 def named(zk: Group) -> set[str]:

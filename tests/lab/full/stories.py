@@ -6,7 +6,7 @@ from typing import NamedTuple
 from tests.lab import stories
 from tests.lab.group import Group
 from tests.lab.story import LONG, created_once, every_write_kept, record
-from zkboot.errors import DONE
+from zkboot.errors import EXIT_DONE
 
 
 class Story(NamedTuple):
@@ -23,7 +23,7 @@ def all_are_terminated(zk: Group) -> None:
     This depends on the order of the image's units: the server stops, the log tail is uploaded, and then the volume is unmounted.
     """
     generation = record(zk)["generation"]
-    zk.wait_until(lambda: zk.leader().zkboot("backup").returncode == DONE, "a backup is made")
+    zk.wait_until(lambda: zk.leader().zkboot("backup").returncode == EXIT_DONE, "a backup is made")
     with every_write_kept(zk) as ledger:
         ledger.wait_writing()
         for machine in zk.living:

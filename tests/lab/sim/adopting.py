@@ -6,7 +6,7 @@ from functools import partial
 from tests.lab.sim.engine import Killed
 from tests.lab.sim.node import Node
 from tests.lab.sim.simulation import Simulation
-from zkboot.loop.turn import say_nothing
+from zkboot.loop.cycle import log_nothing
 from zkboot.migrate import adopt as adoptions
 from zkboot.model import Configuration, Server
 
@@ -35,7 +35,7 @@ def adopt_two_at_once(sim: Simulation) -> None:
     for node in nodes[:2]:
         sim.ensemble.end(node.address, silent=False)
     for node in nodes[:2]:
-        sim.command(node, "adopt", partial(adoptions.adopt_live_member, node.world, sim.settings, say_nothing, nodes[2].address))
+        sim.command(node, "adopt", partial(adoptions.adopt_live_member, node.world, sim.settings, log_nothing, nodes[2].address))
     sim.run(40.0, lambda: all(taken_in(node) for node in nodes[:2]))
     all_taken_in(sim, nodes)
 
@@ -55,7 +55,7 @@ def adopt_without_the_first(sim: Simulation) -> None:
 
     sim.script = script
     sim.ensemble.end(first.address, silent=False)
-    sim.command(first, "adopt", partial(adoptions.adopt_live_member, first.world, sim.settings, say_nothing, rest[0].address))
+    sim.command(first, "adopt", partial(adoptions.adopt_live_member, first.world, sim.settings, log_nothing, rest[0].address))
     sim.run(20.0, lambda: first.gone and all(node.said.startswith("halted: ") for node in rest))
     assert all("`zkboot adopt --through" in node.said for node in rest)
     all_taken_in(sim, rest)
@@ -121,7 +121,7 @@ def adopt_server(sim: Simulation, node: Node, nodes: list[Node]) -> None:
     Other servers that have ended are started again.
     """
     through = next(n for n in nodes if n is not node)
-    typed = partial(adoptions.adopt_live_member, node.world, sim.settings, say_nothing, through.address)
+    typed = partial(adoptions.adopt_live_member, node.world, sim.settings, log_nothing, through.address)
     sim.ensemble.end(node.address, silent=False)
     for _ in range(6):
         for other in nodes:

@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 
 from tests.lab.servers import IDENTITY, PASSWORD
 from tests.lab.sim.members import Player
-from zkboot.errors import Stale, UnknownFact
+from zkboot.errors import StaleState, UnknownFact
 from zkboot.model import SERVING_MODES, Configuration, Mode, Reconfiguration, Role
 
 MARGIN = 65_536
@@ -27,7 +27,7 @@ class Scenario(NamedTuple):
 
 
 def version(member: Player) -> int:
-    return member.server.view(member.address).configuration.version
+    return member.server.read_configuration_and_identity(member.address).configuration.version
 
 
 def roles(configuration: Configuration) -> str:
@@ -36,12 +36,12 @@ def roles(configuration: Configuration) -> str:
 
 
 def shown(member: Player) -> str:
-    return roles(member.server.view(member.address).configuration)
+    return roles(member.server.read_configuration_and_identity(member.address).configuration)
 
 
 def on_disk(member: Player) -> tuple[str, str]:
     """Return the committed and the pending configuration on the member's disk."""
-    data = member.disk.read().data
+    data = member.disk.inspect().data
     assert data is not None
     return tuple(roles(c) if c else "none" for c in (data.committed, data.pending))  # type: ignore[return-value]
 
@@ -86,14 +86,16 @@ def start(*members: Player) -> None:
 
 def write(member: Player) -> None:
     """Write a transaction that a quorum stores. Try again while there is no quorum."""
-    member.wait("a write", lambda: answer(lambda: member.server.prove(member.address, PASSWORD, IDENTITY)) == "done")
+    member.wait(
+        "a write", lambda: answer(lambda: member.server.write_identity_znode(member.address, PASSWORD, IDENTITY)) == "done"
+    )
 
 
 def answer(call: Callable[[], object]) -> str:
     try:
         call()
         return "done"
-    except Stale:
+    except StaleState:
         return "refused"
     except UnknownFact:
         return "unknown"
@@ -104,11 +106,11 @@ def change(through: Player, joining: tuple[Any, ...], leaving: tuple[int, ...] =
 
     def ask() -> Configuration | None:
         try:
-            now = through.server.view(through.address).configuration
+            now = through.server.read_configuration_and_identity(through.address).configuration
             if all(s in now.servers for s in joining) and not any(now.find_server(i) for i in leaving):
                 return now
             through.server.reconfigure(through.address, PASSWORD, Reconfiguration(joining, leaving, now.version))
-        except (Stale, UnknownFact):
+        except (StaleState, UnknownFact):
             pass
         return None
 
@@ -116,7 +118,7 @@ def change(through: Player, joining: tuple[Any, ...], leaving: tuple[int, ...] =
 
 
 def join(member: Player, through: Player, role: Role = Role.PARTICIPANT, leaving: tuple[int, ...] = ()) -> str:
-    member.follow(through.server.view(through.address).configuration)
+    member.follow(through.server.read_configuration_and_identity(through.address).configuration)
     return change(through, (member.line(role),), leaving)
 
 
@@ -145,13 +147,13 @@ def of_equals_the_highest_id_leads(one: Player, two: Player, three: Player) -> F
 def a_higher_epoch_leads_before_a_higher_id(one: Player, two: Player, three: Player) -> Facts:
     grow(one, two, three)
     kill(one, two, three)
-    data = one.disk.read().data
+    data = one.disk.inspect().data
     assert data is not None and data.committed is not None
-    one.disk.build_from_own(IDENTITY, 1, data.committed, data.accepted_epoch + MARGIN)
+    one.disk.build_seed_from_own_data(IDENTITY, 1, data.committed, data.accepted_epoch + MARGIN)
     start(one, three)
     first = leader(one, three)
     three.kill()
-    after = three.disk.read().data
+    after = three.disk.inspect().data
     assert after is not None
     return [first.number, after.current_epoch - data.current_epoch]
 
@@ -159,10 +161,10 @@ def a_higher_epoch_leads_before_a_higher_id(one: Player, two: Player, three: Pla
 def empty_disks_elect_nobody(one: Player, two: Player, three: Player) -> Facts:
     grow(one, two, three)
     write(one)
-    now = one.server.view(one.address).configuration
+    now = one.server.read_configuration_and_identity(one.address).configuration
     kill(one, two, three)
     for emptied in (one, two):
-        emptied.disk.archive()
+        emptied.disk.quarantine_data()
         emptied.disk.build_joiner(IDENTITY, emptied.number, now)
     start(one, two)
     two.looks_in_vain()
@@ -176,10 +178,10 @@ def a_survivor_with_a_later_epoch_leads_alone_and_the_old_follow(one: Player, tw
     grow(one, two, three)
     write(one)
     kill(one, two, three)
-    data = one.disk.read().data
+    data = one.disk.inspect().data
     assert data is not None
     epoch = data.accepted_epoch + MARGIN
-    one.disk.build_from_own(IDENTITY._replace(generation=2), 1, Configuration((epoch + 1) << 32, (one.line(),)), epoch)
+    one.disk.build_seed_from_own_data(IDENTITY._replace(generation=2), 1, Configuration((epoch + 1) << 32, (one.line(),)), epoch)
     start(one)
     one.wait_for(Mode.LEADER)
     start(three)
@@ -217,7 +219,7 @@ def members_come_change_and_go(one: Player, two: Player, three: Player) -> Facts
 def what_is_refused(one: Player, two: Player, three: Player) -> Facts:
     one.create()
     created = version(one)
-    two.follow(one.server.view(one.address).configuration)
+    two.follow(one.server.read_configuration_and_identity(one.address).configuration)
 
     def ask(change: Reconfiguration) -> str:
         return answer(lambda: one.server.reconfigure(one.address, PASSWORD, change))
@@ -243,7 +245,7 @@ def a_leader_takes_itself_out(one: Player, two: Player, three: Player) -> Facts:
 
 def a_joiner_not_let_in_does_not_start_again(one: Player, two: Player) -> Facts:
     one.create()
-    now = one.server.view(one.address).configuration
+    now = one.server.read_configuration_and_identity(one.address).configuration
     two.follow(now)
     before = shown(two)
     two.kill()
@@ -255,7 +257,7 @@ def a_joiner_not_let_in_does_not_start_again(one: Player, two: Player) -> Facts:
 
 def a_proposal_unheard_decides_over_starts(one: Player, two: Player) -> Facts:
     one.create()
-    now = one.server.view(one.address).configuration
+    now = one.server.read_configuration_and_identity(one.address).configuration
     two.follow(now)
     two.freeze()
     asked = answer(lambda: one.server.reconfigure(one.address, PASSWORD, Reconfiguration((two.line(),), (), now.version)))
@@ -288,7 +290,7 @@ def a_change_that_its_voters_cannot_commit_is_led_on_with_until_a_start(
     )
 
     def missed() -> bool:
-        peer = first.server.ask(frozenset({first.address}))[first.address]
+        peer = first.server.query_stats(frozenset({first.address}))[first.address]
         return peer is not None and peer.synced_followers == 1
 
     first.wait("the frozen one to be missed", missed)
@@ -319,11 +321,11 @@ def joiners_of_a_new_generation_draw_an_old_member_along(one: Player, two: Playe
     grow(one, two, three)
     kill(one, two, three)
     new, first = IDENTITY._replace(generation=2), (MARGIN + 1) << 32
-    four.disk.build_empty(new, 4, Configuration(first, (four.line(),)), MARGIN)
+    four.disk.build_empty_seed(new, 4, Configuration(first, (four.line(),)), MARGIN)
     start(one, four)
     four.wait_for(Mode.LEADER)
     for joiner in (two, three):
-        joiner.disk.archive()
+        joiner.disk.quarantine_data()
         joiner.disk.build_joiner(new, joiner.number, Configuration(first - 1, (four.line(), joiner.line(Role.OBSERVER))))
         joiner.start()
     return [serve(two, three, one), shown(one), version(one) == first]
@@ -340,7 +342,7 @@ def who_was_away_while_all_others_changed_is_told(one: Player, two: Player, thre
     three.looks_in_vain()
     found.append(modes(three))
     three.kill()
-    three.disk.build_joiner(IDENTITY, 3, four.server.view(four.address).configuration)
+    three.disk.build_joiner(IDENTITY, 3, four.server.read_configuration_and_identity(four.address).configuration)
     three.start()
     return [*found, serve(three), shown(three)]
 
@@ -355,10 +357,10 @@ def grown_and_forgot(one: Player, two: Player, three: Player) -> tuple[Configura
     """
     one.create()
     for other in (two, three):
-        other.follow(one.server.view(one.address).configuration)
-    before = one.server.view(one.address).configuration
+        other.follow(one.server.read_configuration_and_identity(one.address).configuration)
+    before = one.server.read_configuration_and_identity(one.address).configuration
     change(one, (two.line(), three.line()))
-    after = one.server.view(one.address).configuration
+    after = one.server.read_configuration_and_identity(one.address).configuration
     serve(two, three)
     one.kill()
     write(leader(two, three))
@@ -406,7 +408,7 @@ def a_leader_whose_followers_stand_still_stops_in_the_end(one: Player, two: Play
     others = [m for m in (one, two, three) if m is not first]
     for other in others:
         other.freeze()
-    proved = answer(lambda: first.server.prove(first.address, PASSWORD, IDENTITY))
+    proved = answer(lambda: first.server.write_identity_znode(first.address, PASSWORD, IDENTITY))
     first.wait_for(Mode.NONE)
     for other in others:
         other.thaw()
@@ -418,7 +420,7 @@ def a_leader_whose_followers_stand_still_stops_in_the_end(one: Player, two: Play
 def two_of_three_go_on_and_one_does_not(one: Player, two: Player, three: Player) -> Facts:
     grow(one, two, three)
     leader(one, two, three).kill()
-    left = [m for m in (one, two, three) if m.server.process().running]
+    left = [m for m in (one, two, three) if m.server.inspect_process().running]
     second = leader(*left)
     write(second)
     second.kill()
@@ -436,10 +438,10 @@ def who_serves_on_damaged_data_is_lost_at_the_next_election(one: Player, two: Pl
     served = modes(damaged)
     first.kill()
     other.looks_in_vain()
-    found = [served, modes(damaged, other), damaged.server.process().running]
+    found = [served, modes(damaged, other), damaged.server.inspect_process().running]
     first.start()
     leader(first, other)
-    return [*found, modes(damaged), damaged.server.process().running]
+    return [*found, modes(damaged), damaged.server.inspect_process().running]
 
 
 SCENARIOS: tuple[Scenario, ...] = (

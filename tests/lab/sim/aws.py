@@ -13,9 +13,9 @@ import hashlib
 import math
 from collections.abc import Callable
 
-from zkboot.errors import Stale
+from zkboot.errors import StaleState
 from zkboot.model import Group, Instance
-from zkboot.world import Listed, Stored
+from zkboot.world import ListingEntry, StoredObject
 
 
 class Bucket:
@@ -24,28 +24,28 @@ class Bucket:
     def __init__(self, now: Callable[[], float]) -> None:
         self._now = now
         self._objects: dict[str, tuple[bytes, str, float]] = {}
-        self._listed: dict[str, tuple[Listed, ...]] = {}  # by prefix; cleared at each write
+        self._listed: dict[str, tuple[ListingEntry, ...]] = {}  # by prefix; cleared at each write
         self._secrets: dict[str, str] = {}
         self.wrote: Callable[[str, bytes], None] = lambda key, body: None
 
-    def get(self, key: str, listed: Listed | None = None) -> Stored | None:
+    def get(self, key: str, listing_entry: ListingEntry | None = None) -> StoredObject | None:
         found = self._objects.get(key)
-        return Stored(found[0], found[1], found[2], float(int(self._now()))) if found else None
+        return StoredObject(found[0], found[1], found[2], float(int(self._now()))) if found else None
 
-    def put(self, key: str, body: bytes, match: str | None) -> str:
+    def put(self, key: str, body: bytes, if_match: str | None) -> str:
         found = self._objects.get(key)
-        if (found[1] if found else None) != match:
-            raise Stale(f"{key}: precondition failed")
+        if (found[1] if found else None) != if_match:
+            raise StaleState(f"{key}: precondition failed")
         etag = f'"{hashlib.md5(body).hexdigest()}"'
         self._objects[key] = (body, etag, float(math.floor(self._now())))
         self._listed.clear()
         self.wrote(key, body)
         return etag
 
-    def list(self, prefix: str) -> tuple[Listed, ...]:
+    def list(self, prefix: str) -> tuple[ListingEntry, ...]:
         found = self._listed.get(prefix)
         if found is None:
-            found = tuple(Listed(k, e, m) for k, (_, e, m) in sorted(self._objects.items()) if k.startswith(prefix))
+            found = tuple(ListingEntry(k, e, m) for k, (_, e, m) in sorted(self._objects.items()) if k.startswith(prefix))
             self._listed[prefix] = found
         return found
 
@@ -53,7 +53,7 @@ class Bucket:
         self._objects.pop(key, None)
         self._listed.clear()
 
-    def secret(self, name: str) -> str | None:
+    def get_secret(self, name: str) -> str | None:
         return self._secrets.get(name)
 
     def forget_secret(self, name: str) -> None:

@@ -16,7 +16,7 @@ from zkboot.backup import manifest as manifests
 from zkboot.backup.manifest import DAMAGED_SUFFIX, MANIFEST_SUFFIX, TARBALL_SUFFIX, VERIFIED_SUFFIX, Manifest, TarballFile
 from zkboot.backup.restore_source import parse_restore_source
 from zkboot.backup.store import ObjectListing, Upload
-from zkboot.errors import Damaged, UnknownFact
+from zkboot.errors import DamagedData, UnknownFact
 from zkboot.model import BackupSummary, ClusterIdentity, GenerationOrigin, QuarantineEntry
 from zkboot.restore import node_backups, seed_files
 from zkboot.stream.buckets import BackupBuckets
@@ -201,75 +201,78 @@ class NodeBackups(node_backups.NodeBackups):
     def _all(self) -> Backups:
         return self._node.sim.backups
 
-    def traces(self) -> str:
+    def describe_existing_backups(self) -> str:
         self._asked("list backups")
         return f"{len(self._all.made)} backups" if self._all.made else ""
 
-    def newest(self, cluster_id: str) -> BackupSummary | None:
+    def find_newest_restorable(self, cluster_id: str) -> BackupSummary | None:
         self._asked("list backups")
         self.asked_at = self._node.sim.now
-        return self._all.newest(cluster_id, super().newest)
+        return self._all.newest(cluster_id, super().find_newest_restorable)
 
-    def reaching(self, cluster_id: str, zxid: int) -> BackupSummary | None:
+    def find_restorable_ending_at(self, cluster_id: str, zxid: int) -> BackupSummary | None:
         self._asked("list backups")
-        return super().reaching(cluster_id, zxid)
+        return super().find_restorable_ending_at(cluster_id, zxid)
 
-    def begin(self, identity: ClusterIdentity, origin: GenerationOrigin, source: str) -> None:
+    def write_lineage(self, identity: ClusterIdentity, origin: GenerationOrigin, source: str) -> None:
         self._asked("name history")
-        super().begin(identity, origin, source)
+        super().write_lineage(identity, origin, source)
 
-    def send_rest(self, identity: ClusterIdentity, server_id: int, zxid: int) -> None:
+    def upload_log_tail(self, identity: ClusterIdentity, server_id: int, zxid: int) -> None:
         self._asked("send rest")
-        super().send_rest(identity, server_id, zxid)
+        super().upload_log_tail(identity, server_id, zxid)
 
     def _open_log_reader(self) -> streams.Tail:
         return streams.Tail(self._node)
 
-    def last(self, tell: Callable[[str], None], keep: Callable[[], None]) -> None:
+    def make_final_backup(self, log: Callable[[str], None], keep_alive: Callable[[], None]) -> None:
         self._asked("back up")
         files, newest = self._node.files, self._all.newest_whole()
         if not files.mounted or files.generation is None or files.log is None:
             raise UnknownFact("there is nothing to back up")
         if not files.loadable:
-            raise Damaged("log.1: checksum")
+            raise DamagedData("log.1: checksum")
         ours = newest is not None and newest.about.identity == files.generation.identity
         if newest is None or not ours or (newest.about.epoch, newest.about.zxid) <= (files.current_epoch, files.zxid):
             self._all.make(self._node)
 
-    def backup(self, source: str) -> BackupSummary:
+    def describe_backup(self, source: str) -> BackupSummary:
         self._asked("read manifest")
-        return super().backup(source)
+        return super().describe_backup(source)
 
-    def unpack(
+    def download_to_quarantine(
         self,
         source: str,
         name: str,
         identity: ClusterIdentity,
         server_id: int,
-        tell: Callable[[str], None],
-        keep: Callable[[], None],
+        log: Callable[[str], None],
+        keep_alive: Callable[[], None],
     ) -> None:
         self._asked("download")
-        keep()
+        keep_alive()
         wanted, copied = parse_restore_source(source), self._all.named(source)
         if wanted.backup_name in self._all.damaged:
             self._all.found.add(wanted.backup_name)
             self._all.objects.put(f"{wanted.backup_path}{DAMAGED_SUFFIX}", b"{}")
-            raise Damaged(f"{wanted.backup_name}, offset 7: wrong")
-        log, (_, _, manifest, stream) = list(copied.log), seed_files.resolve_source(self._open_source_repository(wanted), wanted)
+            raise DamagedData(f"{wanted.backup_name}, offset 7: wrong")
+        transactions, (_, _, manifest, stream) = (
+            list(copied.log),
+            seed_files.resolve_source(self._open_source_repository(wanted), wanted),
+        )
         if stream is not None and wanted.end_zxid is not None:
-            log += filter(
+            transactions += filter(
                 None,
                 map(streams.transaction_of, stream.read_records(stream.find_spans_between(manifest.last, wanted.end_zxid) or ())),
             )
-        found = super().backup(source)
+        found = super().describe_backup(source)
         self._node.point("unpack")
         files = self._node.files
         files.begun += 1
         files.archives.append(
             Kept(
                 QuarantineEntry(name, found.identity, found.epoch, found.zxid),
-                log,
+                transactions,
                 found.epoch,
                 Generation(identity, server_id, seeded=True, fenced=False),
                 None,

@@ -122,7 +122,7 @@ class Director:
         return next(node for key, node in self.sim.nodes.items() if key not in had)
 
     def record(self) -> ClusterRecord:
-        found = records.read(self.sim.bucket, "c")
+        found = records.read_record(self.sim.bucket, "c")
         assert found is not None
         return found[0]
 

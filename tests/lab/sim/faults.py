@@ -8,15 +8,15 @@ from functools import partial
 from tests.lab.sim import streams
 from tests.lab.sim.node import Node
 from tests.lab.sim.simulation import Simulation
-from zkboot.loop import repeat
-from zkboot.loop.turn import say_nothing
+from zkboot.loop import cycle_commands
+from zkboot.loop.cycle import log_nothing
 from zkboot.migrate import adopt
 from zkboot.operator import commands, restart
-from zkboot.record import documents
+from zkboot.record import json_format
 from zkboot.stream.search import NoBackupBeforeRestorePoint
 from zkboot.tls.levels import WANTED_LEVEL
 
-NEWER = documents.WITH_TLS + 1  # the older of two versions does not understand this schema
+NEWER = json_format.SCHEMA_WITH_TLS + 1  # the older of two versions does not understand this schema
 
 
 class Faults:
@@ -209,7 +209,7 @@ class Faults:
 
         If the command still waits for a cycle when the faults are over, the operator gives up, because it would wait for ever.
         """
-        leave = partial(repeat.leave, node.world, node.settings, say_nothing)
+        leave = partial(cycle_commands.leave_and_stop, node.world, node.settings, log_nothing)
         self.sim.command(node, "leave", lambda: leave() if self.sim.odds else "given up")
         self.for_a_while(partial(self.sim.interrupt, node))
 
@@ -228,7 +228,7 @@ class Faults:
             return
         if command == "adopt":
             through = self.random.choice(nodes).address
-            typed = partial(adopt.adopt_live_member, node.world, node.settings, say_nothing, through)
+            typed = partial(adopt.adopt_live_member, node.world, node.settings, log_nothing, through)
             self.sim.command(node, f"adopt --through {through}", typed)
             return
         backups, source = self.sim.backups.made, ""
@@ -243,7 +243,7 @@ class Faults:
         self.sim.command(
             node,
             f"{command}{f' {source}' if source else ''}{' --replace-live' if live else ''}",
-            lambda: commands.replace(node.world, node.settings, say_nothing, command, live, source),
+            lambda: commands.replace(node.world, node.settings, log_nothing, command, live, source),
         )
         if self.random.random() < 0.3:
             self.for_a_while(partial(self.sim.interrupt, node))

@@ -165,7 +165,7 @@ class NodeDisk:
     def __init__(self, files: Files, address: str, point: Callable[[str], None]) -> None:
         self._files, self._address, self._point = files, address, point
 
-    def read(self) -> Disk:
+    def inspect(self) -> Disk:
         self._point("disk read")
         f = self._files
         if not f.mounted:
@@ -190,7 +190,7 @@ class NodeDisk:
             return about._replace(state=DiskState.DAMAGED, why="log.1: checksum", data=data, has_torn_log=f.torn)
         return about._replace(state=DiskState.DATA, data=data)
 
-    def mend(self) -> bool:
+    def repair_torn_logs(self) -> bool:
         f = self._mounted()
         self._point("mend")
         mended = f.torn
@@ -198,7 +198,7 @@ class NodeDisk:
             f.damaged = f.torn = False
         return mended
 
-    def archive(self) -> QuarantineEntry | None:
+    def quarantine_data(self) -> QuarantineEntry | None:
         """Archive the data in one instant.
 
         On a real disk, an unfinished archive reads as finished, and is finished before any other step.
@@ -227,7 +227,7 @@ class NodeDisk:
         self._files.thrown_away |= self._files.writes()
         self._files.log = None
 
-    def bring_back(self, name: str) -> None:
+    def move_back_from_quarantine(self, name: str) -> None:
         f = self._mounted()
         self._point("bring back")
         kept = next((k for k in f.archives if k.about.name == name), None)
@@ -239,7 +239,7 @@ class NodeDisk:
         f.begins = 0
         f.current_epoch, f.accepted_epoch = kept.about.current_epoch, kept.accepted_epoch
 
-    def adopt(self, identity: ClusterIdentity, server_id: int, configuration: Configuration) -> None:
+    def adopt_data(self, identity: ClusterIdentity, server_id: int, configuration: Configuration) -> None:
         f = self._mounted()
         if not f.loadable or (f.generation is not None and f.generation.identity != identity):
             raise ZkbootError("the disk cannot be taken in")
@@ -248,7 +248,7 @@ class NodeDisk:
         self._point("take in 2")
         f.generation = Generation(identity, server_id, seeded=False, fenced=False)
 
-    def build_empty(self, identity: ClusterIdentity, server_id: int, configuration: Configuration, epoch: int) -> None:
+    def build_empty_seed(self, identity: ClusterIdentity, server_id: int, configuration: Configuration, epoch: int) -> None:
         f = self._mounted()
         assert f.log is None, "data in the way of a creation"
         self._clear()
@@ -261,7 +261,9 @@ class NodeDisk:
         self._point("build empty 3")
         f.generation = Generation(identity, server_id, seeded=True, fenced=False)
 
-    def build_from_own(self, identity: ClusterIdentity, server_id: int, configuration: Configuration, epoch: int) -> None:
+    def build_seed_from_own_data(
+        self, identity: ClusterIdentity, server_id: int, configuration: Configuration, epoch: int
+    ) -> None:
         """Build the new generation in one instant.
 
         On a real disk, an unfinished build reads as if it had not begun, and is undone before a start.
@@ -296,46 +298,46 @@ class NodeDisk:
         f.current_epoch = f.accepted_epoch = 0
         f.committed = f.next = f.kept = None
 
-    def rewind(self, epoch: int) -> str:
+    def expire_sessions_and_skip_sequences(self, epoch: int) -> str:
         f = self._undamaged()
         self._point("rewind")
         if f.log is not None and f.zxid >> 32 < epoch:
             f.log = [*f.log, Transaction((epoch << 32) + 1, REWOUND)]
         return ""
 
-    def fence(self) -> None:
+    def mark_commit_point_passed(self) -> None:
         f = self._mounted()
         self._point("fence on disk")
         if f.generation:
             f.generation = f.generation._replace(fenced=True)
 
-    def mark_over(self) -> None:
+    def mark_generation_replaced(self) -> None:
         f = self._mounted()
         self._point("mark over")
         assert f.generation is not None, "a disk of no generation is marked"
         f.generation = f.generation._replace(over=True)
 
-    def prepare_start(self, digest: str | None, aside: bool, znodes: int = 0) -> None:
+    def write_server_config(self, super_digest: str | None, set_pending_aside: bool, znode_count: int = 0) -> None:
         f = self._mounted()
         self._point("prepare start")
         pending, f.renamed = f.pending, None
-        f.kept = f.next = None if aside else pending
-        f.has_digest = f.has_digest or digest is not None
+        f.kept = f.next = None if set_pending_aside else pending
+        f.has_digest = f.has_digest or super_digest is not None
         if not f.has_digest:
             raise UnknownFact("zoo.cfg has no super digest yet")
 
-    def promise(self) -> None:
+    def record_promise(self) -> None:
         self._point("promise")
         self._files.promised, self._files.promised_empty = True, not self._files.loadable
 
-    def release(self) -> None:
+    def clear_promise(self) -> None:
         self._point("release")
         self._files.promised = self._files.promised_empty = False
 
-    def load(self) -> dict[str, object]:
+    def load_node_state(self) -> dict[str, object]:
         return dict(self._files.notes)
 
-    def save(self, state: dict[str, object]) -> None:
+    def save_node_state(self, state: dict[str, object]) -> None:
         self._point("save notes")
         self._files.notes, self._files.renamed = dict(state), None  # a sync of the notes also syncs the whole root disk
 

@@ -14,9 +14,9 @@ from tests.lab.sim.files import NodeDisk
 from tests.lab.sim.switches import Switch
 from zkboot import actions
 from zkboot.actions.context import ActionContext
-from zkboot.loop import turn
-from zkboot.loop.memory import Notes
-from zkboot.loop.observe import Seen, observe
+from zkboot.loop import cycle
+from zkboot.loop.fact_gathering import ObservedState, observe_cluster
+from zkboot.loop.node_state import NodeState
 from zkboot.model import Configuration, DiskState
 from zkboot.policy import start_configuration
 from zkboot.policy.terms import CONDITION_NO_QUORUM
@@ -53,9 +53,9 @@ REACHABLE: Any = Stream.truncate_at_first_gap
 TO_TAKE_OVER: Any = start_configuration.choose_replacement_configuration
 
 
-def wipes_when_alone(world: World, settings: Settings, notes: Notes) -> Seen:
+def wipes_when_alone(world: World, settings: Settings, notes: NodeState) -> ObservedState:
     """If a server has run for a while and seen no leader, start again with an empty disk."""
-    found = observe(world, settings, notes)
+    found = observe_cluster(world, settings, notes)
     seen = found.observation
     alone = seen.condition_ages.get(CONDITION_NO_QUORUM)
     waited = min(alone.seconds, seen.server.age) if alone else 0.0
@@ -63,7 +63,7 @@ def wipes_when_alone(world: World, settings: Settings, notes: Notes) -> Seen:
         world.server.stop()
         assert isinstance(world.disk, NodeDisk)
         world.disk.wipe()
-        found = Seen(seen._replace(disk=world.disk.read(), server=world.server.process()), found.etag)
+        found = ObservedState(seen._replace(disk=world.disk.inspect(), server=world.server.inspect_process()), found.record_etag)
     return found
 
 
@@ -71,8 +71,8 @@ def voters_that_answer(a: ActionContext, own: Configuration) -> Configuration | 
     """If there is no leader, start the server with only those members of its configuration that answer at this moment."""
     if a.view.quorum is not None or a.view.find_own_server_entry(own) is None:
         return TO_TAKE_OVER(a, own)
-    there = a.world.server.ask(frozenset(s.address for s in own.servers))
-    return own._replace(servers=tuple(s for s in own.servers if there[s.address] or s.address == a.me.address))
+    there = a.world.server.query_stats(frozenset(s.address for s in own.servers))
+    return own._replace(servers=tuple(s for s in own.servers if there[s.address] or s.address == a.this_instance.address))
 
 
 def to_the_end_of_an_epoch(self: Stream, parts: Iterable[Span]) -> list[Span]:
@@ -80,7 +80,7 @@ def to_the_end_of_an_epoch(self: Stream, parts: Iterable[Span]) -> list[Span]:
 
 
 BAD: tuple[Bad, ...] = (
-    Bad("wipes its disk when it sees no leader", [(turn, "observe", wipes_when_alone), *UNWATCHED], LOST, seen=364),
+    Bad("wipes its disk when it sees no leader", [(cycle, "observe", wipes_when_alone), *UNWATCHED], LOST, seen=364),
     Bad("takes whoever does not answer for dead", switches.SILENT_IS_DEAD, TWO, seen=23),
     Bad("knows no generation, nor a promise of one", switches.ANY_GENERATION + switches.NO_PROMISE, TWO, seen=837),
     Bad("counts `empty` reports that are no longer true", switches.JOINED_UNREPORTED + switches.NO_PROMISE, LOST, seen=618),

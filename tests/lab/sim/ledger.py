@@ -95,7 +95,7 @@ class Ledger:
     def wrote(self, key: str, body: bytes) -> None:
         if key != records.record_key(CLUSTER):
             return
-        found = records.read(self._sim.bucket, CLUSTER)
+        found = records.read_record(self._sim.bucket, CLUSTER)
         assert found is not None
         new, old = found[0], self.record
         self.records.append(new)
@@ -205,7 +205,7 @@ class Ledger:
 
     def started(self, node: Node) -> None:
         """Check that the node's server and all other servers of its generation understand each other."""
-        whose, own = node.files.generation, node.world.tls.level()
+        whose, own = node.files.generation, node.world.tls.current_stage()
         for other in self._sim.living():
             there = other.files.generation
             if (
@@ -213,9 +213,9 @@ class Ledger:
                 and whose
                 and there
                 and there.identity == whose.identity
-                and abs(other.world.tls.level() - own) > 1
+                and abs(other.world.tls.current_stage() - own) > 1
             ):
-                self.broken(f"{node.id} speaks TLS at level {own}, and {other.id} at level {other.world.tls.level()}")
+                self.broken(f"{node.id} speaks TLS at level {own}, and {other.id} at level {other.world.tls.current_stage()}")
 
     def kept_without(self, node: Node) -> set[int]:
         kept = self._sim.backups.writes()

@@ -18,7 +18,7 @@ from tests.lab.sim.aws import Machine
 from tests.lab.sim.ensemble import Lost
 from tests.lab.sim.node import Node
 from tests.lab.sim.simulation import Simulation
-from zkboot.errors import Stale, UnknownFact
+from zkboot.errors import StaleState, UnknownFact
 from zkboot.model import Configuration, Reconfiguration
 from zkboot.zookeeper.config import dynamic_config, pending_config
 from zkboot.zookeeper.file_formats import txnlog
@@ -78,7 +78,7 @@ class Player(Member):
 
     def exits(self) -> None:
         """Wait until the member's process has ended by itself."""
-        self.wait(f"server {self.number} to exit", lambda: not self.server.process().running)
+        self.wait(f"server {self.number} to exit", lambda: not self.server.inspect_process().running)
 
 
 class Real(Player, servers.Machine):
@@ -195,7 +195,7 @@ def real(root: Path, count: int) -> Iterator[list[Player]]:
         yield list(made)
     finally:
         for member in made:
-            if member.server.process().running:
+            if member.server.inspect_process().running:
                 member.kill()
 
 
@@ -209,4 +209,4 @@ def simulated(count: int) -> Iterator[list[Player]]:
         sim.close()
 
 
-__all__ = ["Player", "Stale", "real", "simulated"]
+__all__ = ["Player", "StaleState", "real", "simulated"]

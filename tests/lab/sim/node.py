@@ -17,15 +17,15 @@ from tests.lab.sim.ensemble import EPOCH_BITS, Lost, Process, Refused, State
 from tests.lab.sim.files import Files, NodeDisk
 from tests.lab.sim.tls import NodeTls
 from zkboot import model
-from zkboot.errors import Stale, UnknownFact
+from zkboot.errors import StaleState, UnknownFact
 from zkboot.loop import quick_check
-from zkboot.loop.memory import Noted
-from zkboot.loop.turn import Turn
-from zkboot.loop.vitals import pulse_of
+from zkboot.loop.cycle import CycleResult
+from zkboot.loop.node_state import NodeStateFields
+from zkboot.loop.server_health import try_health_probe
 from zkboot.model import CanaryComparison, ClusterIdentity, ClusterScope, Configuration, LocalNode, Mode, Reconfiguration
-from zkboot.node_protocols import Peer, View
-from zkboot.record import documents
-from zkboot.world import Listed, Stored, World
+from zkboot.node_protocols import ConfigurationAndIdentity, ServerStats
+from zkboot.record import json_format
+from zkboot.world import ListingEntry, StoredObject, World
 
 if TYPE_CHECKING:
     from tests.lab.sim.simulation import Simulation
@@ -46,12 +46,12 @@ class Node:
         self.boots = 0
         self.due = 0  # the number of the last requested wake; older requests are ignored
         self.commanded = False  # an operator's command runs in place of a cycle
-        self.schema = documents.SCHEMA  # the newest schema of documents that its zkboot understands, and that it writes
+        self.schema = json_format.SCHEMA  # the newest schema of documents that its zkboot understands, and that it writes
         self.skew = 0.0  # seconds by which its clock is wrong
         self.wish = ""  # its setting zookeeper.tls
         self.booted = 0.0
-        self.last: Turn | None = None
-        self.planned: Turn | None = None  # by the running cycle
+        self.last: CycleResult | None = None
+        self.planned: CycleResult | None = None  # by the running cycle
         self.calls: list[str] | None = None  # the points of the running cycle
         self.last_at = 0.0
         self.said = ""
@@ -96,23 +96,23 @@ class Node:
 
     def passes_quick_check(self) -> bool:
         """Run zkboot's quick check on the facts of this node. It reads no log, so it does not see damage in one."""
-        files, link, state = self.files, self.link, cast(Noted, dict(self.files.notes))
+        files, link, state = self.files, self.link, cast(NodeStateFields, dict(self.files.notes))
         if not files.mounted or files.generation is None or "address" not in state:
             return False
-        facts = quick_check.Facts(
-            terminating=link.terminating(),
-            state=state,
-            generation={"generation": files.generation.identity.generation, "server_id": files.generation.server_id},
+        facts = quick_check.QuickCheckFacts(
+            terminating=link.is_terminating(),
+            node_state=state,
+            generation_file={"generation": files.generation.identity.generation, "server_id": files.generation.server_id},
             configuration=files.committed,
-            answer=link.ask(frozenset({self.address}))[self.address],
+            server_stats=link.query_stats(frozenset({self.address}))[self.address],
             boot_id=link.boot_id(),
             uptime=link.monotonic(),
-            audit_interval=self.settings.timing.audit_interval,
-            stored=files.log is not None,
+            full_check_interval=self.settings.timing.audit_interval,
+            has_snapshot_and_log=files.log is not None,
         )
-        if quick_check.doubt(facts):
+        if quick_check.why_full_check_needed(facts):
             return False
-        found = quick_check.pulses(facts, partial(pulse_of, self.world))
+        found = quick_check.run_health_probes(facts, partial(try_health_probe, self.world))
         files.notes = files.notes | found
         return found.get("healthy", True)
 
@@ -155,23 +155,23 @@ class Link:
 
     # --- Store
 
-    def get(self, key: str, listed: Listed | None = None) -> Stored | None:
+    def get(self, key: str, listing_entry: ListingEntry | None = None) -> StoredObject | None:
         self.asked(f"get {key}")
         return self._sim.bucket.get(key)
 
-    def put(self, key: str, body: bytes, match: str | None) -> str:
+    def put(self, key: str, body: bytes, if_match: str | None) -> str:
         self.asked(f"put {key}")
         if self._sim.chance("stale"):
             self.node.tell(f"stands still before its write of {key}")
             self._sim.hold(self.node, self._sim.random.choice((3.0, 12.0, 40.0)))
         if self._sim.chance("late write"):
-            self._sim.land_later(self.node, key, body, match)
+            self._sim.land_later(self.node, key, body, if_match)
             raise Killed
-        etag = self._sim.bucket.put(key, body, match)
+        etag = self._sim.bucket.put(key, body, if_match)
         self._answer(f"put {key}")
         return etag
 
-    def list(self, prefix: str) -> tuple[Listed, ...]:
+    def list(self, prefix: str) -> tuple[ListingEntry, ...]:
         self.asked(f"list {prefix}")
         return self._sim.bucket.list(prefix)
 
@@ -180,9 +180,9 @@ class Link:
         self._sim.bucket.delete(key)
         self._answer(f"delete {key}")
 
-    def secret(self, name: str) -> str | None:
+    def get_secret(self, name: str) -> str | None:
         self.asked(f"secret {name}")
-        return self._sim.bucket.secret(name)
+        return self._sim.bucket.get_secret(name)
 
     def create_secret(self, name: str, value: str) -> bool:
         self.asked(f"create secret {name}")
@@ -192,11 +192,11 @@ class Link:
 
     # --- GroupApi
 
-    def describe(self, instance_ids: frozenset[str]) -> model.Group:
+    def describe_group(self, instance_ids: frozenset[str]) -> model.Group:
         self.asked("describe")
         return self._sim.fleet.describe(self.node.id, instance_ids)
 
-    def complete(self, hook: str, instance_id: str = "") -> bool:
+    def complete_hook(self, hook: str, instance_id: str = "") -> bool:
         self.asked(f"complete {hook}")
         completed = self._sim.fleet.complete(instance_id or self.node.id, hook)
         if completed:
@@ -206,38 +206,38 @@ class Link:
         self._answer(f"complete {hook}")
         return completed
 
-    def abandon(self, hook: str, instance_id: str = "") -> bool:
+    def abandon_hook(self, hook: str, instance_id: str = "") -> bool:
         self.asked(f"abandon {hook}")
         abandoned = self._sim.fleet.abandon(instance_id or self.node.id)
         if self.node.gone:
             raise Killed
         return abandoned
 
-    def set_unhealthy(self) -> None:
+    def set_instance_unhealthy(self) -> None:
         self.asked("set unhealthy")
         self.node.machine.lifecycle = "Terminating:Wait"
 
-    def heartbeat(self, hook: str) -> None:
+    def send_hook_heartbeat(self, hook: str) -> None:
         self.asked("heartbeat")
 
-    def wait(self, hook: str) -> None:
+    def get_hook_wait_period(self, hook: str) -> None:
         """Return at once: no hook times out in the simulation."""
 
-    def activity(self) -> str:
+    def get_launch_failure_reason(self) -> str:
         return ""
 
     # --- Metadata
 
-    def me(self) -> LocalNode:
+    def get_instance_identity(self) -> LocalNode:
         return LocalNode(self.node.id, self.node.address, self.node.machine.zone, SCOPE)
 
-    def terminating(self) -> bool:
+    def is_terminating(self) -> bool:
         self.node.point("taken")
         return self.node.machine.lifecycle.startswith("Terminating")
 
     # --- ServerApi
 
-    def process(self, patient: bool = False) -> model.ServerProcess:
+    def inspect_process(self, wait_longer: bool = False) -> model.ServerProcess:
         self.node.point("process")
         found = self.node.process()
         if found is None:
@@ -253,24 +253,24 @@ class Link:
         self.node.point("server stop")
         self._sim.ensemble.end(self.node.address, silent=False)
 
-    def ask(self, addresses: frozenset[str]) -> dict[str, Peer | None]:
+    def query_stats(self, addresses: frozenset[str]) -> dict[str, ServerStats | None]:
         self.node.point("ask")
         if self.node.machine.lifecycle == "Terminating:Wait" and not self.node.process():
             self.node.kept_by_others = self._sim.ledger.kept_without(self.node)
         return {a: self._peer(a) for a in sorted(addresses)}
 
-    def _peer(self, address: str) -> Peer | None:
+    def _peer(self, address: str) -> ServerStats | None:
         found = self._sim.ensemble.processes.get(address)
         if found is None or found.state is State.STARTING or not self._sim.reach(self.node.address, address):
             return None
         mode = self._sim.ensemble.mode(found)
         if mode is not Mode.LEADER:
-            return Peer(mode, found.files.zxid if mode is not Mode.NONE else 0)
+            return ServerStats(mode, found.files.zxid if mode is not Mode.NONE else 0)
         followers = len(self._sim.ensemble.voting_followers(found))
         begun = found.files.current_epoch << EPOCH_BITS  # a leader reports the start of its epoch before its first transaction
         servers = (self._sim.ensemble.processes.get(observer.address) for observer in found.committed.observers)
         observers = sum(one is not None and self._sim.ensemble.leader_of(one) is found for one in servers)
-        return Peer(mode, max(found.files.zxid, begun), followers, len(found.committed.voters), observers)
+        return ServerStats(mode, max(found.files.zxid, begun), followers, len(found.committed.voters), observers)
 
     def _serving(self, address: str) -> Process:
         found = self._sim.ensemble.processes.get(address)
@@ -278,10 +278,10 @@ class Link:
             raise UnknownFact(f"{address}:2181 does not serve")
         return found
 
-    def watch_connections(self) -> None:
+    def set_quorum_tcp_timeouts(self) -> None:
         """Do nothing: the simulation has no connections."""
 
-    def pulse(self, address: str) -> model.ProbeResult | None:
+    def probe_health(self, address: str) -> model.ProbeResult | None:
         """Run a health probe. The simulated logs leave out the probe's transactions."""
         self.node.point("pulse")
         found, ensemble = self._serving(address), self._sim.ensemble
@@ -295,24 +295,24 @@ class Link:
         counters = zxid, found.answered, found.flushed
         return model.ProbeResult(seconds, ensemble.mode(found), *counters, deaf=found.gray == "deaf", differs=differs)
 
-    def view(self, address: str) -> View:
+    def read_configuration_and_identity(self, address: str) -> ConfigurationAndIdentity:
         self.node.point("view")
         found = self._serving(address)
         leader = self._sim.ensemble.leader_of(found)
         if leader is not None and (self._sim.ensemble.in_vain(leader) or "stuck" in (leader.gray, found.gray)):
             raise UnknownFact(f"{address}:2181 gave no session within 15 s: it may be without a quorum")
-        return View(found.committed, self._sim.ensemble.identity(found))
+        return ConfigurationAndIdentity(found.committed, self._sim.ensemble.identity(found))
 
-    def compare(self, address: str, leader: str) -> CanaryComparison:
-        before = self.ask(frozenset({leader}))[leader]
-        self.view(address)
-        after = self.ask(frozenset({address}))[address]
+    def compare_with_leader(self, address: str, leader_address: str) -> CanaryComparison:
+        before = self.query_stats(frozenset({leader_address}))[leader_address]
+        self.read_configuration_and_identity(address)
+        after = self.query_stats(frozenset({address}))[address]
         if before is None or after is None:
             raise UnknownFact("compare: no answer")
-        return CanaryComparison("3.9.7", "3.9.7", after.behind(before), 0)
+        return CanaryComparison("3.9.7", "3.9.7", after.transactions_behind(before), 0)
 
     def reconfigure(
-        self, address: str, password: str, change: Reconfiguration, done: Callable[[], None] = lambda: None
+        self, address: str, password: str, change: Reconfiguration, on_committed: Callable[[], None] = lambda: None
     ) -> Configuration:
         self.node.point("reconfigure request")
         found = self._serving(address)
@@ -320,7 +320,7 @@ class Link:
         try:
             self._sim.ensemble.reconfigure(found, change, set(self._sim.ensemble.processes) if dies else ())
         except Refused as e:
-            raise Stale(str(e)) from e
+            raise StaleState(str(e)) from e
         except Lost as e:
             if dies:
                 self._sim.fleet.terminate(self.node.machine)
@@ -328,10 +328,12 @@ class Link:
             raise UnknownFact("reconfigure: the connection was lost") from e
         self._answer("reconfigure")
         after = self._serving(address).committed
-        done()
+        on_committed()
         return after
 
-    def prove(self, address: str, password: str, identity: ClusterIdentity, former: ClusterIdentity | None = None) -> None:
+    def write_identity_znode(
+        self, address: str, password: str, identity: ClusterIdentity, restored_identity: ClusterIdentity | None = None
+    ) -> None:
         self.node.point("prove request")
         leader = self._sim.ensemble.leader_of(self._serving(address))
         if leader is None or not self._sim.ensemble.can_acknowledge(leader):
@@ -340,13 +342,13 @@ class Link:
             raise UnknownFact("prove: the connection was lost")
         self._answer("prove")
 
-    def confirm(self, address: str, identity: ClusterIdentity) -> None:
+    def confirm_quorum(self, address: str, identity: ClusterIdentity) -> None:
         self.node.point("prove request")
         leader = self._sim.ensemble.leader_of(self._serving(address))
         if leader is None or not self._sim.ensemble.can_acknowledge(leader):
             raise UnknownFact("confirm: no answer in time")
         if (there := self._sim.ensemble.identity(leader)) != identity:
-            raise Stale(f"confirm: the ensemble is of {there}")
+            raise StaleState(f"confirm: the ensemble is of {there}")
 
     # --- Clock
 

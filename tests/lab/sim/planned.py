@@ -6,9 +6,9 @@ The evidence is the list of the node's calls to the simulated world (`Node.calls
 from collections.abc import Iterator
 
 from tests.lab.sim.node import Link, Node
-from zkboot.loop.memory import Notes
-from zkboot.loop.observe import Seen
-from zkboot.loop.turn import IDLE, Turn, observe_and_decide
+from zkboot.loop.cycle import IDLE_ACTIONS, CycleResult, observe_and_decide
+from zkboot.loop.fact_gathering import ObservedState
+from zkboot.loop.node_state import NodeState
 from zkboot.model import Action, Decision, DiskState
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.settings.loading import Settings
@@ -38,7 +38,7 @@ EFFECTS: dict[str, tuple[set[Action], set[Action]]] = {
 }
 
 
-def looking(world: World, settings: Settings, notes: Notes) -> tuple[Seen, Decision]:
+def looking(world: World, settings: Settings, notes: NodeState) -> tuple[ObservedState, Decision]:
     """Replace the part that a cycle shares with `plan`. Check that it writes nothing, and record its decision."""
     assert isinstance(world.clock, Link)
     node = world.clock.node
@@ -47,11 +47,11 @@ def looking(world: World, settings: Settings, notes: Notes) -> tuple[Seen, Decis
     finally:
         written = [call for call in node.calls or () if not call.startswith(READS)]
         assert not written, f"looking wrote: {written}"
-    node.planned = Turn(found.observation, decision, decision.reason)
+    node.planned = CycleResult(found.observation, decision, decision.reason)
     return found, decision
 
 
-def differences(node: Node, made: Turn) -> Iterator[str]:
+def differences(node: Node, made: CycleResult) -> Iterator[str]:
     """Yield the ways in which a cycle deviated from its plan. A cycle that fails may do less, but never more."""
     if node.planned is None or node.planned.observation is None:
         yield from ["it had no plan"] if made.observation else []
@@ -63,15 +63,15 @@ def differences(node: Node, made: Turn) -> Iterator[str]:
     expected["before mark over"] = plan.marks_disk_replaced
     if plan.report is not None or plan.action in (Action.WAIT, Action.HALT):
         expected[f"put control/c/reports/{node.id}.json"] = plan.report is not None
-    if plan.hook_to_extend or plan.action in IDLE:
+    if plan.hook_to_extend or plan.action in IDLE_ACTIONS:
         expected["heartbeat"] = bool(plan.hook_to_extend)
     for effect, planned in expected.items():
         if (effect in calls) != planned and (whole or not planned):
             yield f"`{effect}` was {'left out' if planned else 'not planned'}"
     if whole and made.decision != plan:
         yield f"it decided {made.decision}"
-    if whole and plan.action not in (Action.CREATE, Action.STOP_FOR_INTENT) and not made.sentence.startswith(plan.reason):
-        yield f"it said: {made.sentence}"  # those two say how far they have come
+    if whole and plan.action not in (Action.CREATE, Action.STOP_FOR_INTENT) and not made.message.startswith(plan.reason):
+        yield f"it said: {made.message}"  # those two say how far they have come
     if "archive" in calls and "archive" not in plan.reason:
         view, state = ClusterView(seen), seen.disk.state
         if state is DiskState.DAMAGED or (

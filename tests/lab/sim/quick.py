@@ -9,13 +9,13 @@ from typing import Any
 from tests.lab.patching import unlock
 from tests.lab.sim import planned
 from zkboot import parallel, policy
-from zkboot.loop import observe, repeat, turn
+from zkboot.loop import cycle, cycle_commands, fact_gathering
 from zkboot.model import ClusterRecord, Configuration, DiskData, Report
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.record import documents
+from zkboot.record import json_format
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
-from zkboot.world import Listed, Store, Stored
+from zkboot.world import ListingEntry, StateStore, StoredObject
 
 KEPT = 1_000
 CHECKED = 64  # one in so many written documents is read as zkboot reads it, and compared with the remembered content
@@ -43,17 +43,17 @@ class Memory:
             assert read(body, "a document just written") == said
         if len(self._said) > KEPT:
             self._said.clear()
-        self._said[body] = documents.SCHEMA, said
+        self._said[body] = json_format.SCHEMA, said
         return body
 
     def says(self, body: bytes, key: str, read: Callable[[bytes, str], Any]) -> Any:
         schema, said = self._said.get(body, (0, None))
-        return said if 0 < schema <= documents.SCHEMA else read(body, key)
+        return said if 0 < schema <= json_format.SCHEMA else read(body, key)
 
 
 MEMORY = Memory()
-WRITE_RECORD, READ_RECORD = documents.record_to_json, documents.record_of_json
-WRITE_REPORT, READ_REPORT = documents.report_to_json, documents.report_of_json
+WRITE_RECORD, READ_RECORD = json_format.record_to_json, json_format.record_from_json
+WRITE_REPORT, READ_REPORT = json_format.report_to_json, json_format.report_from_json
 
 
 def write_record(record: ClusterRecord) -> bytes:
@@ -88,11 +88,11 @@ def sorted_by_id(configuration: Configuration) -> Configuration:
 
 @lru_cache(KEPT)
 def report_once(body: bytes, etag: str, modified: float, key: str, schema: int) -> Report:
-    return STORED_REPORT(Stored(body, etag, modified, 0.0), key)
+    return STORED_REPORT(StoredObject(body, etag, modified, 0.0), key)
 
 
-def stored_report(stored: Stored, key: str) -> Report:
-    return report_once(stored.body, stored.etag, stored.modified, key, documents.SCHEMA)
+def stored_report(stored: StoredObject, key: str) -> Report:
+    return report_once(stored.body, stored.etag, stored.modified, key, json_format.SCHEMA)
 
 
 def compact(document: dict[str, Any], schema: int) -> bytes:
@@ -100,17 +100,17 @@ def compact(document: dict[str, Any], schema: int) -> bytes:
     return ENCODE({"schema": schema, **document}).encode()
 
 
-def etags(listed: tuple[Listed, ...]) -> dict[str, str]:
+def etags(listed: tuple[ListingEntry, ...]) -> dict[str, str]:
     return {entry.key.rpartition("/")[2].removesuffix(".json"): entry.etag for entry in listed}
 
 
-def report_etags(store: Store, cluster: str) -> dict[str, str]:
+def report_etags(store: StateStore, cluster: str) -> dict[str, str]:
     """Return the ETags of the reports by instance id. The same listing gives the same object."""
     return ETAGS(store.list(f"control/{cluster}/reports/"))
 
 
 ENCODE = json.JSONEncoder(sort_keys=True, check_circular=False, separators=(",", ":")).encode
-STORED_REPORT = records._report
+STORED_REPORT = records._parse_stored_report
 
 
 class Last:
@@ -130,20 +130,20 @@ class Last:
 
 WORDS, ETAGS = Last(ClusterView), Last(etags)
 PATCHES: tuple[tuple[object, str, Any], ...] = (
-    (turn, "observe_and_decide", planned.looking),
+    (cycle, "observe_and_decide", planned.looking),
     (parallel, "read", in_turn),
     (records, "_report", stored_report),
     (records, "report_etags", report_etags),
     (Settings, "limits", Last(Settings.limits)),
-    (observe, "ClusterView", WORDS),
+    (fact_gathering, "ClusterView", WORDS),
     (policy, "ClusterView", WORDS),
-    (turn, "ClusterView", WORDS),
-    (repeat, "ClusterView", WORDS),
-    (documents, "_dump", compact),
-    (documents, "record_to_json", write_record),
-    (documents, "record_of_json", read_record),
-    (documents, "report_to_json", write_report),
-    (documents, "report_of_json", read_report),
+    (cycle, "ClusterView", WORDS),
+    (cycle_commands, "ClusterView", WORDS),
+    (json_format, "_dump", compact),
+    (json_format, "record_to_json", write_record),
+    (json_format, "record_of_json", read_record),
+    (json_format, "report_to_json", write_report),
+    (json_format, "report_of_json", read_report),
 )
 unlock(ClusterView)
 

@@ -14,12 +14,12 @@ from tests.lab.sim.ledger import Ledger
 from tests.lab.sim.node import Node
 from tests.lab.sim.quick import patches
 from zkboot import model, steps
-from zkboot.errors import Stale, ZkbootError
-from zkboot.loop import shutdown, turn
+from zkboot.errors import StaleState, ZkbootError
+from zkboot.loop import cycle, shutdown
 from zkboot.model import Action, Mode
 from zkboot.operator import commands
 from zkboot.policy.terms import voter_count_for_capacity
-from zkboot.record import documents
+from zkboot.record import json_format
 from zkboot.settings import loading
 
 SPEED = {
@@ -128,7 +128,7 @@ class Simulation(Scheduler):
 
         def last() -> str:
             try:
-                return shutdown.shut_down(node.world, node.settings)
+                return shutdown.shut_down_node(node.world, node.settings)
             finally:
                 node.up = False
 
@@ -178,12 +178,12 @@ class Simulation(Scheduler):
 
     def _hand(self, node: Node, job: Any) -> None:
         before, self.current = self.current, node
-        schema, documents.SCHEMA = documents.SCHEMA, node.schema
+        schema, json_format.SCHEMA = json_format.SCHEMA, node.schema
         steps.hook = node.at_step
         try:
             job()
         finally:
-            self.current, documents.SCHEMA = before, schema
+            self.current, json_format.SCHEMA = before, schema
 
     def _turn(self, node: Node, boots: int) -> None:
         began, node.planned, node.calls = self.now, None, []
@@ -192,7 +192,7 @@ class Simulation(Scheduler):
                 node.last_at = began
                 self.wake_again(node, boots, REST)
                 return
-            made = turn.turn(node.world, node.settings)
+            made = cycle.run_cycle(node.world, node.settings)
             for difference in planned.differences(node, made):
                 self.ledger.broken(f"{node.id}: {difference}, but the plan was {node.planned and node.planned.decision}")
         except Killed:
@@ -207,9 +207,9 @@ class Simulation(Scheduler):
             node.calls = None
         node.last, node.last_at = made, began
         pause = PAUSES.get(made.decision.action, AFTER_A_CHANGE)
-        if made.sentence != node.said:
-            node.said, node.pause = made.sentence, pause
-            node.tell(f"[{made.decision.name}] {made.sentence}")
+        if made.message != node.said:
+            node.said, node.pause = made.message, pause
+            node.tell(f"[{made.decision.name}] {made.message}")
         elif pause < LONGEST and not self.script:
             pause = node.pause = min(node.pause * AGAIN, LONGEST)
         self.wake_again(node, boots, pause)
@@ -226,7 +226,7 @@ class Simulation(Scheduler):
 
     def type_in(self, node: Node, command: str, live: bool = False, source: str = "") -> None:
         """Type `reseed`, `restore SOURCE` or `create`. `live` adds --replace-live."""
-        self.command(node, command, lambda: commands.replace(node.world, node.settings, turn.say_nothing, command, live, source))
+        self.command(node, command, lambda: commands.replace(node.world, node.settings, cycle.log_nothing, command, live, source))
 
     def _command(self, node: Node, boots: int, name: str, effect: Callable[[], object]) -> None:
         node.tell(f"an operator types `{name}`")
@@ -297,7 +297,7 @@ class Simulation(Scheduler):
             try:
                 self._hand(node, lambda: self.bucket.put(key, body, match))
                 node.tell(f"its write of {key} lands")
-            except Stale:
+            except StaleState:
                 node.tell(f"its write of {key} comes too late")
 
         self.after(self.random.choice((0.2, 3.0, 15.0)), land)

@@ -7,8 +7,8 @@ from tests.lab.sim.adopting import adopt, adopt_two_at_once, adopt_what_had_regi
 from tests.lab.sim.backups import allow
 from tests.lab.sim.node import Node
 from tests.lab.sim.simulation import Simulation
-from zkboot.loop import repeat
-from zkboot.loop.turn import say_nothing
+from zkboot.loop import cycle_commands
+from zkboot.loop.cycle import log_nothing
 from zkboot.record import store as records
 from zkboot.restore import first_record
 
@@ -192,7 +192,7 @@ def gone_but_for_the_backups(sim: Simulation) -> None:
 
 def beginning(node: Node, source: str) -> int:
     first_record.create_record_for_restore(node.world, node.sim.settings, source)
-    return repeat.bootstrap(node.world, node.sim.settings, say_nothing)
+    return cycle_commands.bootstrap_node(node.world, node.sim.settings, log_nothing)
 
 
 def sizes(*desired: int) -> Callable[[Simulation], None]:

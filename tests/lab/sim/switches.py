@@ -13,12 +13,12 @@ from unittest.mock import patch
 from tests.lab.patching import everywhere
 from tests.lab.sim.files import NodeDisk
 from zkboot import actions, policy
-from zkboot.actions import members, server, writing
+from zkboot.actions import local_server, membership_changes, state_writes
 from zkboot.actions.context import ActionContext
-from zkboot.loop import observe, turn
-from zkboot.loop.memory import Notes
-from zkboot.loop.observe import Seen
-from zkboot.loop.turn import Say, Turn
+from zkboot.loop import cycle, fact_gathering
+from zkboot.loop.cycle import CycleLogger, CycleResult
+from zkboot.loop.fact_gathering import ObservedState
+from zkboot.loop.node_state import NodeState
 from zkboot.model import (
     Action,
     BackupSummary,
@@ -41,20 +41,20 @@ from zkboot.policy.terms import CONDITION_PREFIX_MAJORITY_LOST, unlisted_conditi
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
-from zkboot.world import Listed, Stored, World
+from zkboot.world import ListingEntry, StoredObject, World
 
 Switch = list[tuple[object, str, Any]]
 ORIGINAL: dict[str, Any] = {
-    "amend_record": writing.amend_record,
-    "claim": writing.claim,
+    "amend_record": state_writes.update_record_with_retry,
+    "claim": state_writes.claim_server_id,
     "with_me_as_observer": start_configuration.with_self_as_observer,
-    "write_report": writing.write_report,
-    "observe": observe.observe,
+    "write_report": state_writes.write_own_report_as_step,
+    "observe": fact_gathering.observe_cluster,
     "terminated": ClusterView.instance_is_terminated,
     "refreshed": reports.next_report_state,
     "valid": ClusterView.instance_has_valid_report,
     "voters": getattr_static(ClusterView, "voters").func,
-    "prepare_start": NodeDisk.prepare_start,
+    "prepare_start": NodeDisk.write_server_config,
     "build_joiner": NodeDisk.build_joiner,
     "to_zero": terminating.terminate_last_member,
     "record_lets": no_quorum.record_allows_start,
@@ -84,16 +84,16 @@ def amending_without(*names: str) -> Switch:
 
 def claim_held(a: ActionContext) -> tuple[ClusterRecord, int]:
     """Let an instance that already holds an id skip the claim, even if it has promised an empty disk."""
-    held = terms.server_id_of(a.me.instance_id, a.record)
+    held = terms.server_id_of(a.this_instance.instance_id, a.record)
     return (a.record, held) if held is not None else ORIGINAL["claim"](a)
 
 
 def joining_after(a: ActionContext) -> str | None:
     """Raise the record's revision first, and report `joining` after it."""
-    writing.amend_record(a, lambda record: record, "raise")
-    writing.report_joining(a)
+    state_writes.update_record_with_retry(a, lambda record: record, "raise")
+    state_writes.report_joining(a)
     if a.view.disk_is_of_current_generation:
-        server.release(a)
+        local_server.clear_promise_on_disk(a)
     return None
 
 
@@ -121,7 +121,7 @@ NO_FENCE_ON_DISK: Switch = everywhere(policy, "record_lets", fenced_or_not)
 JOINED_UNREPORTED: Switch = everywhere(actions, "write_report", unless_it_joins)
 NO_FENCE = amending_without("fence")
 NO_RAISE = [*amending_without("raise"), *everywhere(actions, "claim", claim_held)]
-JOINING_AFTER: Switch = [(actions, "EFFECTS", actions.EFFECTS | {Action.WITHDRAW_PROMISE: joining_after})]
+JOINING_AFTER: Switch = [(actions, "EFFECTS", actions.ACTION_HANDLERS | {Action.WITHDRAW_PROMISE: joining_after})]
 
 
 # --- the order in which the judge reads
@@ -130,9 +130,9 @@ JOINING_AFTER: Switch = [(actions, "EFFECTS", actions.EFFECTS | {Action.WITHDRAW
 def replace_what_is_there(a: ActionContext, new: ClusterRecord, name: str) -> None:
     """Compare-and-set the record on its newest revision, instead of the revision that was judged."""
     with step(name):
-        found = records.read(a.world.store, a.settings.cluster)
+        found = records.read_record(a.world.store, a.settings.cluster)
         assert found is not None
-        records.replace(a.world.store, a.settings.cluster, new._replace(revision=found[0].revision), found[1])
+        records.replace_record(a.world.store, a.settings.cluster, new._replace(revision=found[0].revision), found[1])
 
 
 class OneReading:
@@ -140,17 +140,17 @@ class OneReading:
 
     def __init__(self, world: World, cluster: str) -> None:
         self.world, self._reports = world, f"control/{cluster}/reports/"
-        self._listed: tuple[Listed, ...] | None = None
-        self._got: dict[str, Stored | None] = {}
+        self._listed: tuple[ListingEntry, ...] | None = None
+        self._got: dict[str, StoredObject | None] = {}
 
     def read(self) -> None:
         self._listed = self.world.store.list(self._reports)
         self._got = {entry.key: self.world.store.get(entry.key) for entry in self._listed}
 
-    def get(self, key: str, listed: Listed | None = None) -> Stored | None:
+    def get(self, key: str, listing_entry: ListingEntry | None = None) -> StoredObject | None:
         return self._got[key] if key in self._got else self.world.store.get(key)
 
-    def list(self, prefix: str) -> tuple[Listed, ...]:
+    def list(self, prefix: str) -> tuple[ListingEntry, ...]:
         if not prefix.startswith(self._reports):
             return self.world.store.list(prefix)
         if self._listed is None:
@@ -162,7 +162,7 @@ class OneReading:
         return getattr(self.world.store, name)
 
 
-def reports_first(world: World, settings: Settings, notes: Notes) -> Seen:
+def reports_first(world: World, settings: Settings, notes: NodeState) -> ObservedState:
     reading = OneReading(world, settings.cluster)
     reading.read()
     return ORIGINAL["observe"](world._replace(store=reading), settings, notes)
@@ -174,7 +174,7 @@ def at_any_revision(revision: int) -> str:
 
 REREAD: Switch = everywhere(actions, "replace_record", replace_what_is_there)
 FOUND_AT_ANY_REVISION: Switch = everywhere(policy, "too_few_at", at_any_revision)
-REPORTS_FIRST: Switch = [(turn, "observe", reports_first)]
+REPORTS_FIRST: Switch = [(cycle, "observe", reports_first)]
 
 
 # --- which reports count
@@ -222,13 +222,13 @@ def without_a_last_backup(w: ClusterView, left: str) -> Decision:
     return ORIGINAL["to_zero"](w, left)._replace(back_up=False)
 
 
-def one_turn(world: World, settings: Settings, say: Say, record: ClusterRecord, seen: Observation | None) -> Turn:
+def one_turn(world: World, settings: Settings, say: CycleLogger, record: ClusterRecord, seen: Observation | None) -> CycleResult:
     """Let an operator's command wait for no other node."""
-    return turn.turn(world, settings)
+    return cycle.run_cycle(world, settings)
 
 
 NOBODY_AWAITED: Switch = [(commands, "follow", one_turn)]
-LEADER_UNPROVED: Switch = [(actions, "EFFECTS", actions.EFFECTS | {Action.REJOIN: members.join})]
+LEADER_UNPROVED: Switch = [(actions, "EFFECTS", actions.ACTION_HANDLERS | {Action.REJOIN: membership_changes.join_ensemble})]
 BACKUP_FIRST: Switch = everywhere(policy, "backup_is_ahead", any_backup)
 NO_LAST_BACKUP: Switch = everywhere(policy, "to_zero", without_a_last_backup)
 NO_GRACE: Switch = [(policy, "ROWS", tuple(r._replace(when=without_grace) if r.name == "await_reports" else r for r in ROWS))]
@@ -255,7 +255,7 @@ def released_at_once(a: ActionContext) -> tuple[ClusterRecord, int]:
     """Delete the copy of a joiner's promise before the joiner is set up."""
     record, server_id = ORIGINAL["claim"](a)
     if a.decision.action in (Action.JOIN, Action.REJOIN):
-        server.release(a)
+        local_server.clear_promise_on_disk(a)
     return record, server_id
 
 
@@ -336,7 +336,7 @@ def forgets_pending(disk: NodeDisk, digest: str | None, aside: bool, znodes: int
 
 
 def own_epoch(a: ActionContext) -> int:
-    data = a.seen.disk.data
+    data = a.observation.disk.data
     return max(data.current_epoch, data.accepted_epoch, data.zxid >> 32) if data else 0
 
 

@@ -4,19 +4,19 @@ from collections.abc import Callable
 
 from tests.lab.sim.files import Files
 from zkboot.model import TlsStage
-from zkboot.node_protocols import Tls
+from zkboot.node_protocols import TlsApi
 
 
-class NodeTls(Tls):
-    """The node's TLS. See zkboot.node_protocols.Tls. `point(name)` marks where a kill may happen."""
+class NodeTls(TlsApi):
+    """The node's TLS. See zkboot.node_protocols.TlsApi. `point(name)` marks where a kill may happen."""
 
     def __init__(self, files: Files, point: Callable[[str], None]) -> None:
         self._files, self._point = files, point
 
-    def level(self) -> TlsStage:
+    def current_stage(self) -> TlsStage:
         return self._files.level or TlsStage.PLAIN
 
-    def prepare(self, level: TlsStage | None) -> str:
+    def prepare_for_stage(self, stage: TlsStage | None) -> str:
         self._point("write certificate")
-        self._files.level = self.level() if level is None else level
+        self._files.level = self.current_stage() if stage is None else stage
         return ""

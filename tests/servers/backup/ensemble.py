@@ -98,7 +98,7 @@ class Place:
 
 def prove(machine: Machine) -> None:
     """Write the identity znode, by which zkboot recognises an ensemble."""
-    machine.server.prove(machine.address, PASSWORD, IDENTITY)
+    machine.server.write_identity_znode(machine.address, PASSWORD, IDENTITY)
 
 
 @contextmanager

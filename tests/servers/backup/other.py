@@ -33,12 +33,14 @@ class Other:
         self.said: list[str] = []
 
     def unpack(self, manifest: Manifest) -> None:
-        self.backups.unpack(self.settings.backup.prefix + manifest.name, NAME, NEXT, 1, self.said.append, lambda: None)
+        self.backups.download_to_quarantine(
+            self.settings.backup.prefix + manifest.name, NAME, NEXT, 1, self.said.append, lambda: None
+        )
 
     def hold(self) -> tuple[object, list[str]]:
         """Put data of its own on the disk, and return the content and the files."""
-        self.disk.build_empty(ClusterIdentity("c0ffee", 1), 1, Configuration(0, (self.machine.line(),)), 0)
-        return self.disk.read(), self.files()
+        self.disk.build_empty_seed(ClusterIdentity("c0ffee", 1), 1, Configuration(0, (self.machine.line(),)), 0)
+        return self.disk.inspect(), self.files()
 
     def files(self) -> list[str]:
         above = self.machine.root / "zookeeper"

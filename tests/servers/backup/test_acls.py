@@ -167,10 +167,10 @@ def test_a_backup_of_an_only_snapshot_is_drilled_exported_and_restored(place: Pl
 
     seed = Other(place, tmp_path / "seed")
     seed.unpack(manifest)
-    seed.disk.bring_back(NAME)
-    seed.disk.build_from_own(NEXT, 1, Configuration((FLOOR + 1) << 32, (seed.machine.line(),)), FLOOR)
-    assert "ended 1 session" in seed.disk.rewind(FLOOR)
-    seed.disk.fence()
+    seed.disk.move_back_from_quarantine(NAME)
+    seed.disk.build_seed_from_own_data(NEXT, 1, Configuration((FLOOR + 1) << 32, (seed.machine.line(),)), FLOOR)
+    assert "ended 1 session" in seed.disk.expire_sessions_and_skip_sequences(FLOOR)
+    seed.disk.mark_commit_point_passed()
     seed.machine.start()
     try:
         expect_right_acls(seed.machine)

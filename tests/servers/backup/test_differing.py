@@ -21,7 +21,7 @@ def test_it_refuses_and_another_member_makes_the_backup(tmp_path: Path) -> None:
         prove(leader)
         wrong.join(leader, Role.OBSERVER)
         with containers_as_go_makes_them(leader.address):
-            wrong.wait("mismatches", lambda: (pulse := wrong.server.pulse(wrong.address)) and pulse.mismatches)
+            wrong.wait("mismatches", lambda: (pulse := wrong.server.probe_health(wrong.address)) and pulse.mismatches)
             for member in (leader, wrong):
                 place = Place(aws, member)
                 place.typed()

@@ -25,7 +25,7 @@ from zkboot.backup.file_selection import BackupFileSet, DataFolders
 from zkboot.backup.manifest import backup_name_at
 from zkboot.backup.repository import BackupRepository
 from zkboot.cli import parser
-from zkboot.errors import Damaged, Stale, UnknownFact
+from zkboot.errors import DamagedData, StaleState, UnknownFact
 from zkboot.model import ClusterIdentity, ClusterRecord, ClusterScope, Configuration, GenerationState, Mode, QuarantineEntry
 from zkboot.record import store as records
 from zkboot.restore import planning, plans
@@ -95,7 +95,7 @@ def test_every_write_acknowledged_before_it_is_in_it(place: Place, ensemble: lis
     assert (found.zxid, found.damage) == (manifest.last, "")
     with machines(tmp_path, 1) as [scratch]:
         identity = ClusterIdentity(manifest.cluster_id, manifest.generation)
-        scratch.disk.build_from_own(identity, 1, Configuration(0, (scratch.line(),)), manifest.epoch + 1)
+        scratch.disk.build_seed_from_own_data(identity, 1, Configuration(0, (scratch.line(),)), manifest.epoch + 1)
         scratch.start()
         scratch.wait_for(Mode.LEADER)
         with client(scratch) as zk:
@@ -211,13 +211,15 @@ def test_what_is_wrong_in_the_bucket_is_named(place: Place, ensemble: list[Machi
     assert place.listed().newest_undamaged == place.listed().latest
     for at in range(0, len(good), len(good) // 3):
         place.put(name, good[:at] + bytes([good[at] ^ 1]) + good[at + 1 :])
-        with pytest.raises(Damaged, match=rf"^{manifest.name}\.tar\.gz, offset {at >> 20 << 20}: the \d+ bytes from here fail"):
+        with pytest.raises(
+            DamagedData, match=rf"^{manifest.name}\.tar\.gz, offset {at >> 20 << 20}: the \d+ bytes from here fail"
+        ):
             place.verify(manifest)
     place.put(name, good[:-100])
-    with pytest.raises(Damaged, match=rf"offset {len(good) - 100}: the archive is shorter"):
+    with pytest.raises(DamagedData, match=rf"offset {len(good) - 100}: the archive is shorter"):
         place.verify(manifest)
     place.remove(name)
-    with pytest.raises(Damaged, match=r"\.tar\.gz does not exist, although its manifest does"):
+    with pytest.raises(DamagedData, match=r"\.tar\.gz does not exist, although its manifest does"):
         place.verify(manifest)
 
     # The next backup finds that the newest one is damaged and was never verified, so it makes a new one.
@@ -270,10 +272,10 @@ def test_a_signal_in_the_middle_leaves_nothing(place: Place, ensemble: list[Mach
 
     def end(when: str, name: str) -> None:
         if (when, name) == ("before", "complete upload"):
-            raise parser.Ended(signal.SIGTERM)
+            raise parser.EndedBySignal(signal.SIGTERM)
 
     steps.hook = end
-    with pytest.raises(parser.Ended):
+    with pytest.raises(parser.EndedBySignal):
         place.typed()
     assert not place.unfinished() and not place.keys()
     steps.hook = lambda when, name: None
@@ -311,7 +313,7 @@ def test_a_holder_that_was_silent_too_long_commits_nothing(aws: Node, place: Pla
                 other.typed()
 
     steps.hook = take_over
-    with pytest.raises(Stale, match=r"was aborted by another node|has taken over the backups"):
+    with pytest.raises(StaleState, match=r"was aborted by another node|has taken over the backups"):
         place.typed()
     assert len(place.listed().entries) == 1 and not place.unfinished()
     assert "aborted the unfinished upload of an interrupted backup" in other.said
@@ -567,7 +569,7 @@ def test_without_a_quorum_a_person_still_gets_one(aws: Node, tmp_path: Path) -> 
         for _ in range(2):
             behind.typed()
             assert re.fullmatch(rf"no new backup is made: {of_a_quorum} {newer}", behind.said[-1])
-            newest = place.world.backups.newest("c0ffee")
+            newest = place.world.backups.find_newest_restorable("c0ffee")
             assert newest and newest.name == of_a_quorum
         assert any(said.startswith(f"backup {name} is damaged and is ignored: ") for said in behind.said)
         assert len(place.listed().entries) == 3
@@ -582,7 +584,10 @@ def test_without_a_quorum_a_person_still_gets_one(aws: Node, tmp_path: Path) -> 
         wait_for("it to be seen", lambda: place.typed() or place.said[-1] == current)
         place.scheduled()
         assert place.said[-1].startswith("no backup is due")
-        known, newest = age_file.read_newest_backup(place.settings.node.state_dir), place.world.backups.newest("c0ffee")
+        known, newest = (
+            age_file.read_newest_backup(place.settings.node.state_dir),
+            place.world.backups.find_newest_restorable("c0ffee"),
+        )
         assert known and newest and known.name == newest.name == name and newest.age < 3600
 
 
@@ -606,7 +611,10 @@ def as_another(place: Place, name: str, **changed: Any) -> None:
 
 def expect_as_of(place: Place, of_a_quorum: str, name: str) -> None:
     """Check that the age of the restored backup, and the figure, come from the last backup with a quorum."""
-    newest, known = place.world.backups.newest("c0ffee"), age_file.read_newest_backup(place.settings.node.state_dir)
+    newest, known = (
+        place.world.backups.find_newest_restorable("c0ffee"),
+        age_file.read_newest_backup(place.settings.node.state_dir),
+    )
     assert newest and newest.name == name and newest.age > 86_400
     assert known and known.name == of_a_quorum and known.seen - known.as_of > 86_400
 
@@ -626,7 +634,7 @@ def test_the_last_of_a_group_is_a_quorum_by_itself(aws: Node, tmp_path: Path) ->
             assert place.newest().had_quorum and place.said[0].startswith("copying "), place.said
             place.typed()
             assert "it is still current" in place.said[-1]
-            newest = place.world.backups.newest("c0ffee")
+            newest = place.world.backups.find_newest_restorable("c0ffee")
             assert newest and newest.age < 3600
 
             place.remove_all()
@@ -637,7 +645,7 @@ def test_the_last_of_a_group_is_a_quorum_by_itself(aws: Node, tmp_path: Path) ->
             other.kill()
             place.typed()
             assert not place.newest().had_quorum
-            newest = place.world.backups.newest("c0ffee")
+            newest = place.world.backups.find_newest_restorable("c0ffee")
             assert newest and newest.age is None, "nothing is known of when it held all"
         place.remove_all()
 
@@ -648,6 +656,6 @@ def recorded(place: Place) -> Iterator[None]:
     record = ClusterRecord(
         1, "0" * 16, "c0ffee", ClusterScope("1", "r", "v", "g"), 1, GenerationState.CREATED, "i-1", True, (1,), 0, {}
     )
-    records.create(place.world.store, CLUSTER, record)
+    records.create_record(place.world.store, CLUSTER, record)
     yield
     place.remove_record()

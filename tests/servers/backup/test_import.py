@@ -24,7 +24,7 @@ from tests.servers.backup.ensemble import Place, client
 from tests.servers.backup.other import FLOOR, NAME, NEXT, Other
 from zkboot import steps
 from zkboot.backup.manifest import DRILLED_SUFFIX, VERIFIED_SUFFIX, Manifest
-from zkboot.errors import Damaged, Ended, ZkbootError
+from zkboot.errors import DamagedData, EndedBySignal, ZkbootError
 from zkboot.migrate.backup_import import import_as_backup
 from zkboot.migrate.required_settings import JAAS, SASL
 from zkboot.migrate.snapshot_conversion import ImportRequest
@@ -86,14 +86,14 @@ def expect_restored(place: Place, manifest: Manifest, folder: Path) -> None:
     """Restore the backup on another machine, and read through its server."""
     other = Other(place, folder)
     other.unpack(manifest)
-    other.disk.bring_back(NAME)
-    other.disk.build_from_own(NEXT, 1, Configuration((FLOOR + 1) << 32, (other.machine.line(),)), FLOOR)
-    other.disk.fence()
+    other.disk.move_back_from_quarantine(NAME)
+    other.disk.build_seed_from_own_data(NEXT, 1, Configuration((FLOOR + 1) << 32, (other.machine.line(),)), FLOOR)
+    other.disk.mark_commit_point_passed()
     other.machine.start()
     try:
         other.machine.wait_for(Mode.LEADER)
         assert (other.machine.data / startup_digest_check.TRACE_FILE).read_text().endswith(startup_digest_check.LOADED_TOKEN)
-        assert not other.disk.read().mismatch, "a right tree is not found wrong"
+        assert not other.disk.inspect().mismatch, "a right tree is not found wrong"
         with client(other.machine) as zk:
             assert zk.get("/last")[0] == b"the last write" and zk.get("/n2")[0] == b"new" and not zk.exists("/n1")
             assert all(zk.get(f"/n{number}")[0] == b"x" * number for number in range(3, ZNODES))
@@ -137,10 +137,10 @@ def test_an_archive_in_s3_is_imported(place: Place, present: Path) -> None:
 def test_after_ctrl_c_nothing_is_left(place: Place, present: Path) -> None:
     def press(when: str, name: str) -> None:
         if (when, name) == ("after", "mark verified"):
-            raise Ended(2)
+            raise EndedBySignal(2)
 
     steps.hook = press
-    with pytest.raises(Ended):
+    with pytest.raises(EndedBySignal):
         imported(place, present)
     assert not place.keys()
 
@@ -152,7 +152,7 @@ def test_a_missing_log_is_noticed(place: Place, present: Path, tmp_path: Path) -
     for snapshot in sorted((copy / "version-2").glob("snapshot.*"), key=lambda path: int(path.suffix[1:], 16))[1:]:
         snapshot.unlink()
     (copy / "version-2/log.1").unlink()
-    with pytest.raises(Damaged, match="those between are missing"):
+    with pytest.raises(DamagedData, match="those between are missing"):
         imported(place, copy)
     assert not place.keys()
 
@@ -205,7 +205,7 @@ def test_the_log_of_a_whole_epoch_is_missed(place: Place, tmp_path: Path, versio
     first, second, _ = sorted(data.glob("version-2/log.*"))
     for log, said in ((second, "is missing"), (first, "all earlier data is missing")):
         log.unlink()
-        with pytest.raises(Damaged, match=f"{said}.*the last transaction in the logs is 0x3"):
+        with pytest.raises(DamagedData, match=f"{said}.*the last transaction in the logs is 0x3"):
             imported(place, data)
 
 

@@ -19,7 +19,7 @@ from tests.servers.backup.other import FLOOR, NAME, NEXT, Other
 from zkboot.backup import manifest as manifests
 from zkboot.backup import progress
 from zkboot.backup.manifest import DAMAGED_SUFFIX, MANIFEST_SUFFIX, TARBALL_SUFFIX, VERIFIED_SUFFIX
-from zkboot.errors import Damaged, NoRoom, Unfit, ZkbootError
+from zkboot.errors import DamagedData, IncompatibleSettings, NotEnoughDiskSpace, ZkbootError
 from zkboot.model import ClusterIdentity, Configuration, DiskState, Mode
 from zkboot.restore import seed_files
 from zkboot.restore.seed_files import require_disk_space
@@ -53,21 +53,22 @@ def other(place: Place, tmp_path: Path) -> Other:
 def test_a_server_goes_on_from_it_and_above_all_that_was_seen(place: Place, tmp_path: Path, logs: bool) -> None:
     other, manifest = Other(place, tmp_path, logs=logs), place.newest()
     other.unpack(manifest)
-    disk = other.disk.read()
+    disk = other.disk.inspect()
     assert disk.state is DiskState.EMPTY and [archive.name for archive in disk.archives] == [NAME]
     started, ended_with = other.said
     assert started.startswith(f"restoring {manifest.name}: an archive of ")
     assert (
-        f"is whole: verified to 0x{manifest.last:x}, {seed_files.mib(manifest.uncompressed_bytes)}, an archive of " in ended_with
+        f"is whole: verified to 0x{manifest.last:x}, {seed_files.format_size(manifest.uncompressed_bytes)}, an archive of "
+        in ended_with
     )
     assert ended_with.endswith("/s)")
-    other.disk.bring_back(NAME)
-    between = other.disk.read()
+    other.disk.move_back_from_quarantine(NAME)
+    between = other.disk.inspect()
     assert (between.state, between.identity, between.seeded, between.fenced) == (DiskState.DATA, NEXT, True, False)
     alone = Configuration((FLOOR + 1) << 32, (other.machine.line(),))
-    other.disk.build_from_own(NEXT, 1, alone, FLOOR)
+    other.disk.build_seed_from_own_data(NEXT, 1, alone, FLOOR)
     assert held(Path(other.settings.node.data_dir), Path(other.settings.node.data_log_dir)).zxid == manifest.last
-    other.disk.fence()
+    other.disk.mark_commit_point_passed()
     with ended(other.machine):
         other.machine.start()
         other.machine.wait_for(Mode.LEADER)
@@ -92,9 +93,9 @@ def expect_taken_over(machine: Machine) -> None:
     """Check that the identity of another cluster is overwritten only if the data was restored from that cluster's backup."""
     server, taker, was = machine.server, ClusterIdentity("dec0de", 3), ClusterIdentity("c0ffee", 1)
     with pytest.raises(ZkbootError, match="is cluster c0ffee, this node's data cluster dec0de"):
-        server.prove(machine.address, PASSWORD, taker)
-    server.prove(machine.address, PASSWORD, taker, was)
-    assert server.view(machine.address).identity == taker
+        server.write_identity_znode(machine.address, PASSWORD, taker)
+    server.write_identity_znode(machine.address, PASSWORD, taker, was)
+    assert server.read_configuration_and_identity(machine.address).identity == taker
 
 
 @contextmanager
@@ -103,7 +104,7 @@ def ended(machine: Machine) -> Iterator[None]:
     try:
         yield
     finally:
-        if machine.server.process().running:
+        if machine.server.inspect_process().running:
             machine.kill()
 
 
@@ -125,18 +126,18 @@ def test_the_newest_is_the_last_verified_of_this_cluster(place: Place, other: Ot
     for name, objects in later.items():
         for ending, change in objects.items():
             place.put(name + ending, json.dumps(fields | {"name": name} | change).encode())
-    keys, unread = place.keys(), other.backups.newest("c0ffee")
+    keys, unread = place.keys(), other.backups.find_newest_restorable("c0ffee")
     assert unread and unread.name == "20300101T000000Z" and place.keys() == keys, "looking writes nothing"
-    with pytest.raises(Damaged):
+    with pytest.raises(DamagedData):
         other.unpack(manifest._replace(name=unread.name))
-    found = other.backups.newest("c0ffee")
+    found = other.backups.find_newest_restorable("c0ffee")
     assert found is not None and (found.name, found.identity, found.zxid) == (
         manifest.name,
         ClusterIdentity("c0ffee", 1),
         manifest.last,
     )
     assert 0 <= found.age < 3600
-    assert (another := other.backups.newest("another")) is not None and another.name == "20300101T000001Z"
+    assert (another := other.backups.find_newest_restorable("another")) is not None and another.name == "20300101T000001Z"
     assert {"20300101T000000Z" + DAMAGED_SUFFIX} <= place.keys(), "nobody had read it back"
     place.remove(
         *(name + ending for name in later for ending in (TARBALL_SUFFIX, MANIFEST_SUFFIX, VERIFIED_SUFFIX, DAMAGED_SUFFIX))
@@ -147,9 +148,9 @@ def test_what_lies_under_the_prefix_of_the_settings_is_a_trace(place: Place, tmp
     """The prefix in the settings may be anywhere. If there are backups but no record, the cluster's record was lost."""
     elsewhere = place.settings._replace(backup=place.settings.backup._replace(prefix=f"{PREFIX}elsewhere-"))
     backups = node_backups(place.store, elsewhere)
-    assert backups.traces() == ""
+    assert backups.describe_existing_backups() == ""
     place.put("elsewhere-20300101T000000Z.manifest.json", b"{}")
-    assert backups.traces() == f"backup data under s3://{BUCKET}/{PREFIX}elsewhere-"
+    assert backups.describe_existing_backups() == f"backup data under s3://{BUCKET}/{PREFIX}elsewhere-"
     place.remove("elsewhere-20300101T000000Z.manifest.json")
 
 
@@ -169,11 +170,11 @@ def test_a_corrupted_byte_anywhere_is_found_and_the_disk_is_as_it_was(place: Pla
     at = min(int(share * len(body)), len(body) - 1)
     spoilt = bytes([*body[:at], body[at] ^ 1, *body[at + 1 :]])
     before = other.hold()
-    with swapped(place, manifest.name + TARBALL_SUFFIX, spoilt), pytest.raises(Damaged, match="fail their SHA-256"):
+    with swapped(place, manifest.name + TARBALL_SUFFIX, spoilt), pytest.raises(DamagedData, match="fail their SHA-256"):
         other.unpack(manifest)
-    assert (other.disk.read(), other.files()) == before
+    assert (other.disk.inspect(), other.files()) == before
     keys = place.keys()
-    assert manifest.name + DAMAGED_SUFFIX in keys and other.backups.newest("c0ffee") is None
+    assert manifest.name + DAMAGED_SUFFIX in keys and other.backups.find_newest_restorable("c0ffee") is None
     place.remove(manifest.name + DAMAGED_SUFFIX)
 
 
@@ -194,10 +195,10 @@ def test_a_manifest_that_says_otherwise(
     fields = json.loads(place.get(manifest.name + MANIFEST_SUFFIX))
     with (
         swapped(place, manifest.name + MANIFEST_SUFFIX, json.dumps(change(fields)).encode()),
-        pytest.raises(Damaged, match=match),
+        pytest.raises(DamagedData, match=match),
     ):
         other.unpack(manifest)
-    assert (other.disk.read(), other.files()) == before
+    assert (other.disk.inspect(), other.files()) == before
     place.remove(manifest.name + DAMAGED_SUFFIX)
 
 
@@ -231,7 +232,7 @@ def test_a_backup_of_servers_with_larger_records_is_whole_and_names_the_setting_
     made, other = place.newest(), Other(place, tmp_path)
     place.put(made.name + MANIFEST_SUFFIX, manifests.serialize_manifest(made._replace(largest=256 << 20)))
     try:
-        with pytest.raises(Unfit, match=r"Set zookeeper\.jute_maxbuffer = 134217728 or more"):
+        with pytest.raises(IncompatibleSettings, match=r"Set zookeeper\.jute_maxbuffer = 134217728 or more"):
             other.unpack(made)
     finally:
         place.put(made.name + MANIFEST_SUFFIX, manifests.serialize_manifest(made))
@@ -240,11 +241,11 @@ def test_a_backup_of_servers_with_larger_records_is_whole_and_names_the_setting_
 
 def test_too_little_room_is_told_before_anything_is_written(place: Place, small: Other) -> None:
     before = small.hold()
-    with pytest.raises(NoRoom, match=r"it needs 1[23]\d\.\d MiB in .*/zookeeper, where \d+\.\d KiB are free"):
+    with pytest.raises(NotEnoughDiskSpace, match=r"it needs 1[23]\d\.\d MiB in .*/zookeeper, where \d+\.\d KiB are free"):
         require_disk_space(place.newest(), small.settings)
-    with pytest.raises(NoRoom):
+    with pytest.raises(NotEnoughDiskSpace):
         small.unpack(place.newest())
-    assert (small.disk.read(), small.files()) == before
+    assert (small.disk.inspect(), small.files()) == before
 
 
 def test_a_disk_that_fills_up_in_the_middle_keeps_what_it_held(
@@ -252,8 +253,10 @@ def test_a_disk_that_fills_up_in_the_middle_keeps_what_it_held(
 ) -> None:
     before = small.hold()
     monkeypatch.setattr(seed_files, "require_disk_space", lambda *_: None)  # as if there had been enough room a moment ago
-    with pytest.raises(NoRoom, match=r"cannot be restored here: it needs 1[23]\d\.\d MiB .* The data on the disk is unchanged"):
+    with pytest.raises(
+        NotEnoughDiskSpace, match=r"cannot be restored here: it needs 1[23]\d\.\d MiB .* The data on the disk is unchanged"
+    ):
         small.unpack(place.newest())
-    assert (small.disk.read(), small.files()) == before
+    assert (small.disk.inspect(), small.files()) == before
     free = os.statvfs(small.machine.root / "zookeeper")
     assert free.f_bavail * free.f_frsize > 800_000, "what was written of it is still there"

@@ -142,7 +142,7 @@ def test_what_a_restore_needs_is_kept_until_it_is_done(aws: Node, state: Generat
     intent = Intent("restore", "i-1", PREFIX + old, 0.0) if asked else None
     scope, source = ClusterScope("1", "r", "v", "g"), PREFIX + source.replace("old", old)
     restoring = ClusterRecord(1, "0" * 16, "c", scope, 2, state, "i-1", True, (1,), 0, {}, source, intent)
-    found, etag = records.create(aws.store, CLUSTER, restoring)
+    found, etag = records.create_record(aws.store, CLUSTER, restoring)
     try:
         assert (
             prune.plan_prune(
@@ -150,7 +150,7 @@ def test_what_a_restore_needs_is_kept_until_it_is_done(aws: Node, state: Generat
             ).keep_reasons[old]
             == "a restore needs it"
         )
-        records.replace(aws.store, CLUSTER, found._replace(state=GenerationState.CREATED, intent=None), etag)
+        records.replace_record(aws.store, CLUSTER, found._replace(state=GenerationState.CREATED, intent=None), etag)
         shelf.prune()
         assert old not in shelf.names()
     finally:

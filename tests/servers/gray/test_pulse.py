@@ -40,13 +40,13 @@ def pid_of(machine: Machine) -> int:
 
 def test_each_fault_shows_also_with_local_sessions(tmp_path: Path) -> None:
     with machines(tmp_path, 2, extra={"localSessionsEnabled": True}) as (leader, observer):
-        assert leader.server.pulse(leader.address) is None
+        assert leader.server.probe_health(leader.address) is None
         leader.create()
         observer.join(leader, Role.OBSERVER)
         observer.wait_for(Mode.OBSERVER)
         expect_well(leader)
         expect_well(observer)
-        assert leader.server.process().io_bytes and leader.server.process(patient=True).mode is Mode.LEADER
+        assert leader.server.inspect_process().io_bytes and leader.server.inspect_process(wait_longer=True).mode is Mode.LEADER
         assert not any(one.unknown for one in status.ask([leader.line(), observer.line()], 30).values())
         with faults.stuck(pid_of(observer), faults.FSYNC):
             first, second = take(observer), take(observer)
@@ -76,15 +76,15 @@ def test_with_required_tls_and_the_prometheus_provider(tmp_path: Path) -> None:
         tls_files.write_files(
             str(one.conf), tls_files.TlsState(TlsStage.TLS_ONLY, own.ends), tls_files.PemFiles(stranger.pem, stranger.pem, "")
         )
-        assert one.server.pulse(one.address) is None, "a refusal is no sign of a stuck server"
+        assert one.server.probe_health(one.address) is None, "a refusal is no sign of a stuck server"
 
 
 def test_a_server_that_ran_out_of_memory_is_known_by_that(tmp_path: Path) -> None:
     with machines(tmp_path, 1, heap="4m") as (one,):
-        assert not one.server.process().out_of_memory
-        one.disk.build_empty(IDENTITY, 1, Configuration(0, (one.line(),)), 0)
+        assert not one.server.inspect_process().out_of_memory
+        one.disk.build_empty_seed(IDENTITY, 1, Configuration(0, (one.line(),)), 0)
         one.start()
-        one.wait("its end", lambda: one.server.process().out_of_memory)
+        one.wait("its end", lambda: one.server.inspect_process().out_of_memory)
 
 
 @pytest.mark.long

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.lab.zk_data import LOG_HEADER, record, text, write_log, write_snapshot
-from zkboot.errors import Damaged
+from zkboot.errors import DamagedData
 from zkboot.migrate import gap_detection, required_settings
 from zkboot.migrate.import_files import ImportFolders
 from zkboot.settings.keys import Aws, Settings
@@ -23,7 +23,7 @@ def given(folder: Path) -> ImportFolders:
 
 def test_logs_without_a_snapshot_must_begin_in_the_first_epoch(tmp_path: Path) -> None:
     write_log(tmp_path, [E2 + 1])
-    with pytest.raises(Damaged, match="all earlier data is missing"):
+    with pytest.raises(DamagedData, match="all earlier data is missing"):
         gap_detection.require_logs_from_first_zxid(given(tmp_path))
     write_log(tmp_path, [E1 + 1])
     gap_detection.require_logs_from_first_zxid(given(tmp_path))
@@ -48,7 +48,7 @@ def test_a_new_epoch_must_continue_the_tree(tmp_path: Path, kind: int, path: str
     if follows:
         assert "no digest to prove" in next(signs)
     else:
-        with pytest.raises(Damaged, match="a log is missing"):
+        with pytest.raises(DamagedData, match="a log is missing"):
             next(signs)
 
 
@@ -75,7 +75,7 @@ def test_signs_that_the_server_got_further(tmp_path: Path, name: str, change: st
         os.truncate(tmp_path / name, (tmp_path / name).stat().st_size - change)
     try:
         found = "".join(f"warned: {sign}" for sign in gap_detection.check_for_missing_newest_data(given(tmp_path), E1 + 7))
-    except Damaged as damage:
+    except DamagedData as damage:
         found = f"refused: {damage}"
     assert bool(found) == bool(said) and all(part in found for part in said.split(": "))
 

@@ -13,7 +13,7 @@ import zkboot
 from tests.lab import laptop
 from zkboot.cli import hints, parser, sending
 from zkboot.cli.hints import Hints
-from zkboot.text import for_shell
+from zkboot.text import quote_for_shell
 
 PLACE = Hints("orders", "eu-west-1", ("aws.bucket=old",), copies=True)
 # Words that only name a command. They need more arguments, which only the operator knows.
@@ -75,7 +75,7 @@ def test_what_is_added(said: str, shown: str) -> None:
 
 @pytest.mark.parametrize("path", ["/a", """/it's "a" $(b) `c`; é""", "/no\u00a0break's\\\u200b", "/a\x1b[2J\nb", "/end."])
 def test_a_path_reaches_the_command_as_it_is(path: str) -> None:
-    line = Hints("a").text(f"zkboot show {for_shell(path)} --before 0x5")
+    line = Hints("a").text(f"zkboot show {quote_for_shell(path)} --before 0x5")
     words = subprocess.run(["bash", "-c", f"printf '%s\\0' {line}"], capture_output=True, check=True).stdout.decode()
     assert line.isprintable() and words.split("\0")[1:-1] == ["show", path, "--before", "0x5", "--cluster", "a"]
 

@@ -11,7 +11,7 @@ from tests.servers.backup.ensemble import client
 from zkboot.__main__ import main
 from zkboot.backup.manifest import Manifest
 from zkboot.cli import past
-from zkboot.errors import DONE, FAILED, WAITING
+from zkboot.errors import EXIT_DONE, EXIT_FAILED, EXIT_WAITING
 from zkboot.restore import history_reader, restore_point_parser
 from zkboot.stream import point_in_time
 from zkboot.zookeeper.file_formats import data_files
@@ -119,11 +119,11 @@ def test_the_exit_code_tells_unknown_from_absent(
     monkeypatch.setattr("zkboot.cli.bucket._past", lambda options: (None, repository(story.bucket), IDENTITY.cluster_id))
     show = ["show", "/middle", "--before", hex(story.zxids["middle"] - 1)]
     story.read("/", [(story.first.last, story.zxids["last"])])
-    assert (main(["history", "/never"]), main(show)) == (FAILED, DONE)
+    assert (main(["history", "/never"]), main(show)) == (EXIT_FAILED, EXIT_DONE)
 
     story.read("/", [(story.first.last, story.zxids["early"])])
-    assert main(show) == WAITING
+    assert main(show) == EXIT_WAITING
     capsys.readouterr()
-    assert main(["history", "/never", "--json"]) == WAITING
+    assert main(["history", "/never", "--json"]) == EXIT_WAITING
     printed = capsys.readouterr()
     assert printed.out == "" and printed.err.startswith("GAP: the stream lacks")

@@ -173,15 +173,15 @@ def test_a_damaged_stream_is_given_up_once_and_its_backup_stays_good(kept: Kept,
             bucket.objects[segment.key] = segments.encode_segment([])
     machine = Machine(tmp_path, 1)
     backups = node_backups(bucket, machine.settings._replace(backup=kept.settings.backup))
-    newest = backups.newest(IDENTITY.cluster_id)
+    newest = backups.find_newest_restorable(IDENTITY.cluster_id)
     assert newest and newest.zxid == kept.last + 1
     with pytest.raises(DamagedStream, match="no whole copy of the transactions after 0x"):
-        backups.unpack(BACKUPS + newest.source_name, "restore", IDENTITY, 1, lambda text: None, lambda: None)
-    assert not machine.disk.read().archives, "nothing incomplete is left"
-    again = backups.newest(IDENTITY.cluster_id)
+        backups.download_to_quarantine(BACKUPS + newest.source_name, "restore", IDENTITY, 1, lambda text: None, lambda: None)
+    assert not machine.disk.inspect().archives, "nothing incomplete is left"
+    again = backups.find_newest_restorable(IDENTITY.cluster_id)
     assert again and again.name == newest.name and kept.second.last < again.zxid < lost
-    backups.unpack(BACKUPS + again.source_name, "restore", IDENTITY, 1, lambda text: None, lambda: None)
-    assert [archive.zxid for archive in machine.disk.read().archives] == [again.zxid]
+    backups.download_to_quarantine(BACKUPS + again.source_name, "restore", IDENTITY, 1, lambda text: None, lambda: None)
+    assert [archive.zxid for archive in machine.disk.inspect().archives] == [again.zxid]
 
 
 def test_show_and_history_keep_only_their_answer(kept: Kept) -> None:
@@ -255,12 +255,12 @@ def test_a_restore_that_cannot_fit_halts_with_its_true_size(kept: Kept, tmp_path
     backups = node_backups(bucket, machine.settings._replace(backup=kept.settings.backup))
     asked = f"{BACKUPS}{kept.second.name}@{kept.last:#x}", "restore", IDENTITY, 1, print, lambda: None
     monkeypatch.setattr(seed_files, "DISK_HEADROOM_BYTES", 0)
-    monkeypatch.setattr(files, "room", lambda folder: room)
+    monkeypatch.setattr(files, "free_bytes", lambda folder: room)
     with pytest.raises(Halted) as halted:
-        backups.unpack(*asked)
+        backups.download_to_quarantine(*asked)
     room = int(float(re.findall(r"it needs ([0-9.]+) KiB", str(halted.value))[0]) * 1024) - 100
     with monkeypatch.context() as patched, pytest.raises(Halted):
         patched.setattr(bucket, "read", lambda key: pytest.fail("it is downloaded again"))
-        backups.unpack(*asked)
+        backups.download_to_quarantine(*asked)
     room += 200
-    backups.unpack(*asked)
+    backups.download_to_quarantine(*asked)

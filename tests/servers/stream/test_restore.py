@@ -29,14 +29,14 @@ def restored(root: Path, bucket: Bucket, source: str, identity: ClusterIdentity)
         settings = machine.settings._replace(backup=Backup(prefix=BACKUPS, bucket="bucket"))
         backups = node_backups(bucket, settings)
         said: list[str] = []
-        backups.unpack(source, "restore", identity, 1, said.append, lambda: None)
-        machine.disk.bring_back("restore")
-        epoch = backups.backup(source).epoch + FLOOR
-        machine.disk.build_from_own(identity, 1, Configuration(epoch << 32, (machine.line(),)), epoch)
-        machine.disk.fence()
+        backups.download_to_quarantine(source, "restore", identity, 1, said.append, lambda: None)
+        machine.disk.move_back_from_quarantine("restore")
+        epoch = backups.describe_backup(source).epoch + FLOOR
+        machine.disk.build_seed_from_own_data(identity, 1, Configuration(epoch << 32, (machine.line(),)), epoch)
+        machine.disk.mark_commit_point_passed()
         machine.start()
         machine.wait_for(Mode.LEADER)
-        machine.server.prove(machine.address, PASSWORD, identity, backups.backup(source).identity)
+        machine.server.write_identity_znode(machine.address, PASSWORD, identity, backups.describe_backup(source).identity)
         yield machine
 
 
@@ -70,7 +70,7 @@ def test_lost_twice(tmp_path: Path) -> None:
             assert held(zk) == life.at(zxid)
             life.live(zk, 1000)
         ship(bucket, records(machine.data, found.last_zxid), found.last_zxid, identity=second)
-    newest = node_backups(bucket, settings).newest(IDENTITY.cluster_id)
+    newest = node_backups(bucket, settings).find_newest_restorable(IDENTITY.cluster_id)
     assert newest and newest.identity == second and newest.age is not None and newest.age < 600
     with (
         restored(tmp_path / "third", bucket, BACKUPS + newest.source_name, ClusterIdentity(IDENTITY.cluster_id, 3)) as machine,

@@ -73,7 +73,7 @@ def test_every_transaction_is_there_once_and_an_idle_server_says_so(aws: Node, p
         assert len(stored(aws)) == 4
         again.max_defer_seconds = log_shipping.HEARTBEAT_INTERVAL_SECONDS
         for _ in range(2):
-            place.machine.server.view(place.machine.address)
+            place.machine.server.read_configuration_and_identity(place.machine.address)
             turn(place, again)
         assert len(stored(aws)) == 4, "sessions alone cost no request"
         zk.set("/a", b"4")

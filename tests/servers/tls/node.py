@@ -22,7 +22,7 @@ class Ssm:
         self.held: dict[str, str] = {}
         self.away = False
 
-    def secret(self, name: str) -> str | None:
+    def get_secret(self, name: str) -> str | None:
         if self.away:
             raise UnknownFact("ssm:GetParameter: no answer")
         return self.held.get(name)

@@ -21,7 +21,7 @@ class Stopped(Exception):
 
 def stopped(node: Machine, level: TlsStage | None, after: int) -> bool:
     """Let the node prepare its files, and stop it once it has written so many. Returns False if it did not write more."""
-    left, write = iter(range(after)), files.write
+    left, write = iter(range(after)), files.write_atomically
 
     def write_or_stop(path: str, text: str) -> None:
         if next(left, None) is None:
@@ -29,9 +29,9 @@ def stopped(node: Machine, level: TlsStage | None, after: int) -> bool:
         write(path, text)
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(files, "write", write_or_stop)
+        patch.setattr(files, "write_atomically", write_or_stop)
         try:
-            node.tls.prepare(level)
+            node.tls.prepare_for_stage(level)
         except Stopped:
             return True
     return False
@@ -49,7 +49,11 @@ def test_a_first_start_goes_on_wherever_it_was_stopped(tmp_path: Path) -> None:
         node = Machine(tmp_path, ssm, f"10.0.0.{written}")
         if not stopped(node, TlsStage.TLS_ONLY, written):
             break
-        assert node.tls.prepare(TlsStage.TLS_ONLY) == "" and trusts_itself(node) and node.tls.level() is TlsStage.TLS_ONLY
+        assert (
+            node.tls.prepare_for_stage(TlsStage.TLS_ONLY) == ""
+            and trusts_itself(node)
+            and node.tls.current_stage() is TlsStage.TLS_ONLY
+        )
     assert written == FILES
 
 
@@ -60,12 +64,12 @@ def test_a_new_authority_is_never_used_before_it_is_trusted(tmp_path: Path) -> N
         ssm = Ssm()
         ssm.held["/zkboot/orders/ca"] = parameters.to_text(first)
         node = Machine(tmp_path, ssm, f"10.0.0.{written}")
-        node.tls.prepare(TlsStage.TLS_ONLY)
+        node.tls.prepare_for_stage(TlsStage.TLS_ONLY)
         ssm.held["/zkboot/orders/ca"] = parameters.to_text(Authorities(first.known + second.known))
         node.time += 40 * DAY
         ended = not stopped(node, None, written)
         assert trusts_itself(node)
-        assert node.tls.prepare(None) == "" and trusts_itself(node) and node.days == 30
+        assert node.tls.prepare_for_stage(None) == "" and trusts_itself(node) and node.days == 30
         assert second.known[0].pem in node.file("node.pem")
         if ended:
             break

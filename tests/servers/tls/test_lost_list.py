@@ -14,7 +14,7 @@ from tests.lab.laptop import Account, account
 from tests.lab.region import BUCKET, REGION
 from tests.servers.tls.node import Machine, Ssm
 from zkboot.aws.s3 import S3Store
-from zkboot.errors import Denied, UnknownFact, UsageError
+from zkboot.errors import AccessDenied, UnknownFact, UsageError
 from zkboot.model import TlsStage
 from zkboot.operator import clients as operator
 from zkboot.settings.keys import Aws, Settings
@@ -42,12 +42,12 @@ class Cluster:
     def new_member(self) -> Machine:
         member = Machine(self.root, self.store, f"10.0.0.{next(self.members)}", self.name)
         member.time = time.time()
-        member.tls.prepare(TlsStage.TLS_ONLY)
+        member.tls.prepare_for_stage(TlsStage.TLS_ONLY)
         return member
 
     def issue(self, name: str) -> str:
         operator.issue(self.store, self.settings, name)
-        return str(self.store.secret(clients.parameter_of(self.name, name)))
+        return str(self.store.get_secret(clients.parameter_of(self.name, name)))
 
     def revoke(self, name: str) -> None:
         operator.expect_known(self.store, self.name, name)
@@ -86,12 +86,12 @@ def zk(region: Account, tmp_path: Path) -> Cluster:
 
 
 def test_a_member_logs_the_names_and_writes_a_lost_list_again(zk: Cluster) -> None:
-    assert zk.first.tls.prepare(None) == "; client certificates revoked: shared; client certificates accepted: kafka"
+    assert zk.first.tls.prepare_for_stage(None) == "; client certificates revoked: shared; client certificates accepted: kafka"
     zk.lose_list()
     assert [client.name for client in operator.listed(zk.store, zk.name)] == ["kafka"]
-    assert zk.first.tls.prepare(None) == f"; WARNING: control/{zk.name}/clients.json was missing, and is written again"
+    assert zk.first.tls.prepare_for_stage(None) == f"; WARNING: control/{zk.name}/clients.json was missing, and is written again"
     assert trusted(zk.first) == ONLY_KAFKA and zk.in_bucket() == (["kafka"], False)
-    assert zk.first.tls.prepare(None) == ""
+    assert zk.first.tls.prepare_for_stage(None) == ""
 
 
 def test_all_members_are_replaced_before_any_has_seen_the_list(zk: Cluster) -> None:
@@ -107,10 +107,10 @@ def test_a_list_of_0_8_0_is_safe_once_a_new_member_has_read_it(zk: Cluster) -> N
 
 
 def test_a_member_remembers_what_bucket_and_ledger_have_lost(zk: Cluster) -> None:
-    zk.first.tls.prepare(None)
+    zk.first.tls.prepare_for_stage(None)
     zk.lose_ledger()
     zk.lose_list()
-    zk.first.tls.prepare(None)
+    zk.first.tls.prepare_for_stage(None)
     zk.lose_list()
     assert trusted(zk.first) == trusted(zk.new_member()) == ONLY_KAFKA
 
@@ -121,29 +121,29 @@ def test_an_older_list_brings_no_revoked_certificate_back(zk: Cluster) -> None:
     zk.revoke("stolen")
     zk.lose_list()
     clients.write(zk.store, zk.name, older)
-    assert "had a revoked certificate" in zk.first.tls.prepare(None)
+    assert "had a revoked certificate" in zk.first.tls.prepare_for_stage(None)
     assert trusted(zk.first) == ONLY_KAFKA and zk.in_bucket() == (["kafka"], False)
 
 
 def test_a_member_reads_only_the_new_pages(zk: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
-    zk.first.tls.prepare(None)
+    zk.first.tls.prepare_for_stage(None)
     zk.revoke("kafka")
-    asked, secret = [], zk.store.secret
-    monkeypatch.setattr(zk.store, "secret", lambda name: asked.append(name) or secret(name))
-    assert zk.first.tls.prepare(None) == "; client certificates revoked: kafka"
+    asked, secret = [], zk.store.get_secret
+    monkeypatch.setattr(zk.store, "get_secret", lambda name: asked.append(name) or secret(name))
+    assert zk.first.tls.prepare_for_stage(None) == "; client certificates revoked: kafka"
     assert [name.rpartition(".")[2] for name in asked if "ledger" in name] == ["4", "5", "6"]
 
 
 @pytest.mark.parametrize("lost", [(1, 2, 3, 4), (3,), (4,)])
 def test_a_revocation_in_the_place_of_lost_pages_is_seen_and_they_are_mended(zk: Cluster, lost: tuple[int, ...]) -> None:
-    zk.first.tls.prepare(None)
+    zk.first.tls.prepare_for_stage(None)
     older, words = clients.read(zk.store, zk.name)._replace(etag=""), ledger.read(zk.store, zk.name).words
     zk.region.client("ssm").delete_parameters(Names=[f"/zkboot/{zk.name}/clients/ledger.{page}" for page in lost])
     zk.revoke("kafka")
-    zk.first.tls.prepare(None)
+    zk.first.tls.prepare_for_stage(None)
     zk.lose_list()
     clients.write(zk.store, zk.name, older)
-    zk.first.tls.prepare(None)
+    zk.first.tls.prepare_for_stage(None)
     assert trusted(zk.first) == ["members"] and words < ledger.read(zk.store, zk.name).words
 
 
@@ -162,12 +162,12 @@ def test_issue_keeps_a_certificate_unless_it_was_revoked(zk: Cluster) -> None:
 
 def test_without_list_and_ledger_nothing_changes(zk: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
     def denied(*_: object) -> None:
-        raise Denied("AccessDenied")
+        raise AccessDenied("AccessDenied")
 
-    zk.first.tls.prepare(None)
+    zk.first.tls.prepare_for_stage(None)
     zk.lose_list()
     monkeypatch.setattr(ledger, "read", denied)
-    assert "stays in use" in zk.first.tls.prepare(None) and trusted(zk.first) == ONLY_KAFKA
+    assert "stays in use" in zk.first.tls.prepare_for_stage(None) and trusted(zk.first) == ONLY_KAFKA
     for needs_it in (zk.new_member, lambda: operator.listed(zk.store, zk.name), lambda: zk.issue("solr")):
         with pytest.raises(UnknownFact, match="AccessDenied"):
             needs_it()

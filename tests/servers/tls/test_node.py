@@ -10,7 +10,7 @@ from cryptography import x509
 
 from tests.servers.tls.node import DAY, NOW, Machine, Ssm
 from zkboot.errors import UnknownFact
-from zkboot.loop.unknown_facts import learn
+from zkboot.loop.unknown_facts import read_or_unknown
 from zkboot.model import Configuration, Server, TlsStage
 from zkboot.tls import authority, parameters
 from zkboot.zookeeper.config import dynamic_config, tls_files
@@ -24,7 +24,7 @@ def ssm() -> Ssm:
 @pytest.fixture
 def node(tmp_path: Path, ssm: Ssm) -> Iterator[Machine]:
     made = Machine(tmp_path, ssm, "10.0.0.1", tls_names=("zk.example.com",))
-    made.tls.prepare(TlsStage.TLS_ONLY)
+    made.tls.prepare_for_stage(TlsStage.TLS_ONLY)
     yield made
 
 
@@ -50,7 +50,7 @@ def test_the_authorities_keys_are_in_the_parameter_alone(node: Machine, ssm: Ssm
 
 def test_another_node_is_of_the_same_authority(node: Machine, ssm: Ssm, tmp_path: Path) -> None:
     other = Machine(tmp_path, ssm, "10.0.0.2")
-    other.tls.prepare(TlsStage.TLS_ONLY)
+    other.tls.prepare_for_stage(TlsStage.TLS_ONLY)
     assert other.file("members.pem") == node.file("members.pem") and other.certificate != node.certificate
 
 
@@ -67,39 +67,39 @@ def test_a_client_reads_one_file(node: Machine, ssm: Ssm, tmp_path: Path) -> Non
 def test_it_is_renewed_at_half_its_life(node: Machine) -> None:
     first = node.certificate
     node.time += 14 * DAY
-    assert node.tls.prepare(None) == "" and node.certificate == first
+    assert node.tls.prepare_for_stage(None) == "" and node.certificate == first
     node.time += 2 * DAY
-    assert node.tls.prepare(None) == "" and node.days == 30
+    assert node.tls.prepare_for_stage(None) == "" and node.days == 30
 
 
 def test_half_its_life_is_left_without_ssm(node: Machine, ssm: Ssm) -> None:
     ssm.away = True
     node.time += 29 * DAY
-    assert "the present certificate stays in use, because of this error: ssm:GetParameter" in node.tls.prepare(None)
-    assert "stays in use" in node.tls.prepare(TlsStage.TLS_ONLY), "a reboot starts"
+    assert "the present certificate stays in use, because of this error: ssm:GetParameter" in node.tls.prepare_for_stage(None)
+    assert "stays in use" in node.tls.prepare_for_stage(TlsStage.TLS_ONLY), "a reboot starts"
     node.time += 2 * DAY
     with pytest.raises(UnknownFact, match="has expired, and there is no new one: ssm:GetParameter"):
-        node.tls.prepare(None)
+        node.tls.prepare_for_stage(None)
     ssm.away = False
-    assert node.tls.prepare(None) == "" and node.days == 30
+    assert node.tls.prepare_for_stage(None) == "" and node.days == 30
 
 
 def test_without_ssm_a_first_start_waits(ssm: Ssm, tmp_path: Path) -> None:
     ssm.away = True
     with pytest.raises(UnknownFact, match="no answer"):
-        Machine(tmp_path, ssm, "10.0.0.1").tls.prepare(TlsStage.TLS_ONLY)
+        Machine(tmp_path, ssm, "10.0.0.1").tls.prepare_for_stage(TlsStage.TLS_ONLY)
 
 
 def test_a_new_node_that_stopped_before_its_first_start_connects_with_the_members_level(ssm: Ssm, tmp_path: Path) -> None:
     """Its disk is built, so zoo.cfg names the configuration already. With `required`, no member answers in plain text."""
-    Machine(tmp_path, ssm, "10.0.0.1").tls.prepare(TlsStage.TLS_ONLY)
+    Machine(tmp_path, ssm, "10.0.0.1").tls.prepare_for_stage(TlsStage.TLS_ONLY)
     node = Machine(tmp_path, ssm, "10.0.0.2")
     node.tls._of_newcomer = lambda: TlsStage.TLS_ONLY  # type: ignore[method-assign]
     node.conf.mkdir()
     dynamic_config.write_committed(str(node.conf), Configuration(1, (Server(1, "10.0.0.1"),)))
-    assert node.tls.to_connect()["use_ssl"]
+    assert node.tls.client_options()["use_ssl"]
     (node.conf / "zoo.cfg").write_text("dataDir=/var/lib/zookeeper/data\n")
-    assert node.tls.to_connect() == {}, "this server was started, and never with TLS"
+    assert node.tls.client_options() == {}, "this server was started, and never with TLS"
 
 
 def test_a_new_node_makes_no_authorities_beside_members_that_use_the_lost_ones(node: Machine, ssm: Ssm, tmp_path: Path) -> None:
@@ -108,16 +108,16 @@ def test_a_new_node_makes_no_authorities_beside_members_that_use_the_lost_ones(n
     new = Machine(tmp_path, ssm, "10.0.0.2")
     new.tls._of_newcomer = lambda: TlsStage.TLS_ONLY  # type: ignore[method-assign]
     with pytest.raises(UnknownFact, match=r"/zkboot/orders/ca is missing.*put its value back"):
-        new.tls.to_connect()
+        new.tls.client_options()
     assert not ssm.held
 
 
 def test_a_level_outlives_a_start_that_knows_no_record(node: Machine) -> None:
-    node.tls.prepare(None)
+    node.tls.prepare_for_stage(None)
     assert json.loads(node.file("held.json"))["level"] == TlsStage.TLS_ONLY
-    node.tls.prepare(TlsStage.PLAIN)
+    node.tls.prepare_for_stage(TlsStage.PLAIN)
     held = tls_files.read_state(str(node.conf))
-    assert held is not None and held.level is TlsStage.PLAIN and node.tls.to_connect() == {}
+    assert held is not None and held.level is TlsStage.PLAIN and node.tls.client_options() == {}
 
 
 @pytest.mark.parametrize(
@@ -142,7 +142,7 @@ def test_a_parameter_that_is_wrong_is_told_and_nothing_changes(node: Machine, ss
         del ssm.held[name]
     else:
         ssm.held[name] = wrong.get(value, value)
-    assert says in node.tls.prepare(None) and node.file("node.pem") == before
+    assert says in node.tls.prepare_for_stage(None) and node.file("node.pem") == before
 
 
 def test_an_operator_is_told_in_time_that_the_authorities_end(node: Machine, ssm: Ssm) -> None:
@@ -150,7 +150,10 @@ def test_an_operator_is_told_in_time_that_the_authorities_end(node: Machine, ssm
     seen = {}
     for left in (100, 70, 0):
         node.time = NOW + (authority.AUTHORITY_DAYS - left) * DAY
-        seen[left] = str(learn(lambda: node.tls.prepare(None))), tls_files.days_until_expiry(str(node.conf), node.time)
+        seen[left] = (
+            str(read_or_unknown(lambda: node.tls.prepare_for_stage(None))),
+            tls_files.days_until_expiry(str(node.conf), node.time),
+        )
     assert seen[100] == ("", 30.0)
     assert seen[70] == ("; WARNING: the CAs expire on 2037-01-12: run `zkboot authority renew`", 10.0)
     assert "if this node's clock is right (chronyc tracking), run `zkboot authority renew`" in seen[0][0]
@@ -162,7 +165,7 @@ def test_a_new_authority_is_trusted_first_then_used_then_the_old_one_forgotten(n
     node.time = NOW + DAY
     seen = []
     for _ in range(66):
-        node.tls.prepare(None)
+        node.tls.prepare_for_stage(None)
         trusts = [authority.pem in node.file("members.pem") for authority in (old.known[0], new.known[0])]
         shows = next(i for i, a in enumerate((old, new)) if a.known[0].pem in node.file("node.pem"))
         if seen[-1:] != [(trusts, shows)]:

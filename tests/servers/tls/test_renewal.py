@@ -5,7 +5,7 @@ from unittest.mock import MagicMock
 import pytest
 
 from zkboot.cli import parser
-from zkboot.errors import USAGE
+from zkboot.errors import EXIT_USAGE
 from zkboot.operator.renewal import next_step
 from zkboot.tls import parameters
 from zkboot.tls.parameters import CLIENTS, MEMBERS, Authorities
@@ -55,6 +55,6 @@ def test_a_mistyped_cluster_gets_no_authorities(monkeypatch: pytest.MonkeyPatch,
     ssm.exceptions.ParameterNotFound = LookupError
     ssm.get_parameter.side_effect = LookupError
     monkeypatch.setattr("zkboot.aws.session.Clients.client", lambda self, service: ssm)
-    assert parser.run(["authority", "renew", "--cluster", "ordres", "--region", "eu-west-1"]) == USAGE
+    assert parser.run(["authority", "renew", "--cluster", "ordres", "--region", "eu-west-1"]) == EXIT_USAGE
     assert "no cluster ordres has started in this region" in capsys.readouterr().err
     ssm.put_parameter.assert_not_called()

@@ -45,17 +45,17 @@ def test_with_a_wrong_parameter_a_member_keeps_its_passwords_and_a_new_one_waits
     ssm = Ssm()
     old, new = (Machine(tmp_path, ssm, address, sasl="on") for address in ("10.0.0.1", "10.0.0.2"))
     ssm.held[PARAMETER] = "\ufeffkafka = first\r\n\r\n"
-    assert old.tls.prepare(TlsStage.TLS_ONLY) == "; SASL users from the server's next start on: kafka"
+    assert old.tls.prepare_for_stage(TlsStage.TLS_ONLY) == "; SASL users from the server's next start on: kafka"
     ssm.held[PARAMETER] = text
-    warning = old.tls.prepare(None)
+    warning = old.tls.prepare_for_stage(None)
     assert "passwords stay in use" in warning and "hush" not in warning and 'user_kafka="first"' in old.file("jaas.conf")
     with pytest.raises(UnknownFact, match=says):
-        new.tls.prepare(TlsStage.TLS_ONLY)
+        new.tls.prepare_for_stage(TlsStage.TLS_ONLY)
 
 
 def test_a_jaas_file_of_the_operator_replaces_the_parameter(tmp_path: Path) -> None:
     member = Machine(tmp_path, Ssm(), "10.0.0.1", sasl="on", jvm_flags=("-Djava.security.auth.login.config=/etc/jaas.conf",))
-    assert member.tls.prepare(TlsStage.TLS_ONLY) == "" and not list(tmp_path.rglob("jaas.conf"))
+    assert member.tls.prepare_for_stage(TlsStage.TLS_ONLY) == "" and not list(tmp_path.rglob("jaas.conf"))
 
 
 def store(region: Account, users: str) -> None:

@@ -36,7 +36,7 @@ def start_server(member: Machine) -> None:
 
 def serving_member(root: Path, ssm: Ssm, level: TlsStage = TlsStage.TLS_ONLY, **zookeeper: Any) -> Machine:
     member = Machine(root, ssm, "10.0.0.1", **{"sasl": "on"} | zookeeper)
-    member.tls.prepare(level)
+    member.tls.prepare_for_stage(level)
     start_server(member)
     return member
 
@@ -83,7 +83,7 @@ def test_changed_users_are_a_problem_until_the_server_has_restarted(tmp_path: Pa
 
 def test_a_line_that_was_probably_meant_otherwise_is_named(tmp_path: Path, ssm: Ssm) -> None:
     ssm.held[SASL] = "quoted='hush'\nlisted=hush,other=hush\npadded=aHVzaA=="
-    message = Machine(tmp_path, ssm, "10.0.0.1", sasl="on").tls.prepare(TlsStage.TLS_ONLY)
+    message = Machine(tmp_path, ssm, "10.0.0.1", sasl="on").tls.prepare_for_stage(TlsStage.TLS_ONLY)
     assert "listed, padded, quoted; WARNING: the password of listed, quoted is the whole rest" in message
     assert "hush" not in message
 

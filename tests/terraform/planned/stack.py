@@ -11,27 +11,27 @@ from tests.lab.sim.simulation import Simulation
 from zkboot.errors import UnknownFact
 from zkboot.model import Group
 from zkboot.policy import dns_names
-from zkboot.world import Names
+from zkboot.world import DnsRecords
 
 NAME = "zk.orders.internal"
 PATIENCE = 900.0  # simulated seconds
 
 
-class HostedZone(Names):
+class HostedZone(DnsRecords):
     def __init__(self) -> None:
         self.records: set[dns_names.RecordSet] = set()
         self.refuses: set[str] = set()  # "read", "write"
 
-    def keep(self, serving: dict[int, str], members: frozenset[int]) -> str:
+    def update_records(self, serving_addresses: dict[int, str], member_ids: frozenset[int]) -> str:
         self._ask("read")
-        edit = dns_names.plan_dns_changes(NAME, serving, members, self.records)
+        edit = dns_names.plan_dns_changes(NAME, serving_addresses, member_ids, self.records)
         if edit.write or edit.delete:
             self._ask("write")
         replaced = {one[:2] for one in (*edit.write, *edit.delete)}
         self.records = {one for one in self.records if one[:2] not in replaced} | set(edit.write)
         return ""
 
-    def lead_to(self, address: str) -> bool:
+    def resolves_to(self, address: str) -> bool:
         self._ask("read")
         return address in self.addresses
 
@@ -84,7 +84,7 @@ class Stack:
     def _arrived(self, node: Node) -> None:
         others = [one.zone for one in self.staying() if one is not node.machine]
         node.machine.zone = self.sim.random.choice(emptiest(others, self.zones - self.full))
-        node.world = node.world._replace(names=self.hosted)
+        node.world = node.world._replace(dns=self.hosted)
 
     def _victim(self, staying: list[Machine]) -> Machine:
         going = [one for one in staying if one.id in self.outdated] or staying

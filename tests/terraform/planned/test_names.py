@@ -3,7 +3,7 @@
 import pytest
 
 from tests.terraform.planned.stack import Stack, stack
-from zkboot.loop.memory import Notes
+from zkboot.loop.node_state import NodeState
 
 
 def never_name_one_that_is_away(zk: Stack) -> None:
@@ -16,7 +16,7 @@ def never_name_one_that_is_away(zk: Stack) -> None:
 
 
 def failures(zk: Stack) -> set[str]:
-    return {failure for node in zk.sim.living() if (failure := Notes(node.world).state.get("dns_failure")) is not None}
+    return {failure for node in zk.sim.living() if (failure := NodeState(node.world).fields.get("dns_failure")) is not None}
 
 
 def test_the_records_change_before_a_member_leaves() -> None:

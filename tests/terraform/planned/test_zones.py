@@ -43,7 +43,7 @@ def test_a_zone_that_is_back_gets_a_voter_once_it_has_capacity_and_the_pause_is_
         zk.scale(size)
         voters = zk.voters()
         assert not survives_any_zone(zk.voters_zones())
-        pause.begin(zk.sim.living()[0].world, "c", 150.0, "ann")
+        pause.begin_pause(zk.sim.living()[0].world, "c", 150.0, "ann")
         zk.full = set()
         zk.sim.run(120.0)
         assert zk.voters() == voters and {one.lifecycle for one in voters} == {"InService"}

@@ -16,7 +16,7 @@ from tests.tools.aws_check.errors import CheckError
 from tests.tools.aws_check.laptop import OPERATOR, VIEWER
 from tests.tools.aws_check.leftovers import Item
 from tests.tools.aws_check.scene import Scene
-from zkboot.errors import HALTED
+from zkboot.errors import EXIT_HALTED
 from zkboot.monitoring import metrics
 from zkboot.record.store import report_key
 
@@ -116,7 +116,7 @@ def policies(scene: Scene) -> tuple[str, bool | None]:
     if scene.laptop.not_assumed:
         return f"the commands ran with your own rights: {scene.laptop.not_assumed}", None
     tries = ((VIEWER, "config"), (OPERATOR, "restore", "--dry-run"))
-    said = [scene.laptop.run(*one, codes=range(HALTED + 1)) for one in tries]
+    said = [scene.laptop.run(*one, codes=range(EXIT_HALTED + 1)) for one in tries]
     refused = sum("ssm:SendCommand" in text and "need this permission" in text for text in said)
     return f"{refused} of {len(tries)} were refused", refused == len(tries)
 

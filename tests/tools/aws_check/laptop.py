@@ -8,7 +8,7 @@ from typing import Any
 from botocore.exceptions import ClientError
 
 from tests.tools.aws_check.stack import Stack
-from zkboot.errors import DONE
+from zkboot.errors import EXIT_DONE
 
 VIEWER, OPERATOR, RESCUER = "viewer", "operator", "rescuer"
 KEYS = {
@@ -28,7 +28,9 @@ class Laptop:
         self._roles = roles
         self._sts = sts
 
-    def run(self, role: str, *words: str, codes: Container[int] = (DONE,), meanwhile: Callable[[], None] = lambda: None) -> str:
+    def run(
+        self, role: str, *words: str, codes: Container[int] = (EXIT_DONE,), meanwhile: Callable[[], None] = lambda: None
+    ) -> str:
         """Return the output of a command, which the check's log has too. Raises CheckError if it ends with another code."""
         program = [os.environ["ZKBOOT"]] if os.environ.get("ZKBOOT") else [sys.executable, "-m", "zkboot"]
         cluster = () if words[0] == "clusters" else ("--cluster", self._stack.name)

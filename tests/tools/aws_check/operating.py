@@ -7,7 +7,7 @@ from tests.tools.aws_check.client import ROOT
 from tests.tools.aws_check.errors import CheckError
 from tests.tools.aws_check.laptop import OPERATOR, RESCUER, VIEWER
 from tests.tools.aws_check.scene import Scene, ids
-from zkboot.errors import FAILED, HALTED
+from zkboot.errors import EXIT_FAILED, EXIT_HALTED
 
 # With these properties a server gives only six sessions: enough to join, also at a later try, but not for a canary's comparisons.
 BAD = {"connection_throttle_tokens": 6, "connection_throttle_fill_time": 2_000_000_000}
@@ -84,7 +84,7 @@ def back(scene: Scene) -> None:
     """Apply a bad setting, see that only the first new instance gets it, and apply the former setting."""
     old = ids(scene.instances())
     scene.stack.apply(extra=BAD)
-    said, now = scene.wait(FAILED), ids(scene.instances())
+    said, now = scene.wait(EXIT_FAILED), ids(scene.instances())
     new = [one for one in now if one not in old]
     expect(len(new) == 1 and len(now) == 4, "Auto Scaling has replaced a member although the first new instance is worse.")
     expect(f"the canary {new[0]} is bad" in said, f"`zkboot status --wait` does not name the canary:\n{said}")
@@ -104,7 +104,7 @@ def halt(scene: Scene) -> None:
     scene.ec2.stop_instances(InstanceIds=old)
     scene.until(lambda: not any(one.on for one in scene.instances() if one.id in old), "all are stopped")
     scene.ec2.terminate_instances(InstanceIds=old)
-    expect("zkboot restore" in scene.wait(HALTED), "The halt does not offer a restore.")
+    expect("zkboot restore" in scene.wait(EXIT_HALTED), "The halt does not offer a restore.")
     scene.laptop.confirmed("restore")
     scene.until_done(3, old)
 

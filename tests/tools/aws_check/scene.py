@@ -18,7 +18,7 @@ from tests.tools.aws_check.errors import CheckError, CommandFailed
 from tests.tools.aws_check.laptop import VIEWER, Laptop
 from tests.tools.aws_check.shell import Shell
 from tests.tools.aws_check.stack import Stack
-from zkboot.errors import DONE
+from zkboot.errors import EXIT_DONE
 
 CLIENT = Path(__file__).with_name("client.py")
 THERE = "/root/client.py"
@@ -142,7 +142,7 @@ class Scene:
         voters = self.tell().voters
         return [instance for instance in self.instances() if voters.get(instance.address) == mode]
 
-    def wait(self, code: int = DONE) -> str:
+    def wait(self, code: int = EXIT_DONE) -> str:
         """Return the output of `zkboot status --wait`, which must end with this exit code."""
 
         def count() -> None:

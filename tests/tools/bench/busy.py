@@ -112,14 +112,14 @@ def work(job: str, root: Path) -> None:
         assert history_reader.read_znode_history(repository, cluster, LEAF, include_descendants=False).events
     else:
         backups, identity, disk = node_backups(bucket, settings), IDENTITY._replace(generation=2), machine.disk
-        newest = backups.newest(cluster)
+        newest = backups.find_newest_restorable(cluster)
         assert newest and newest.streamed
-        backups.unpack(BACKUPS + newest.source_name, "restore", identity, 1, print, lambda: None)
-        disk.bring_back("restore")
-        disk.build_from_own(identity, 1, Configuration(EPOCH << 32, (machine.line(),)), EPOCH)
+        backups.download_to_quarantine(BACKUPS + newest.source_name, "restore", identity, 1, print, lambda: None)
+        disk.move_back_from_quarantine("restore")
+        disk.build_seed_from_own_data(identity, 1, Configuration(EPOCH << 32, (machine.line(),)), EPOCH)
         session_reset.write_reset_log(settings.node, LARGEST, EPOCH, time.time(), True, disk._contents.read())
-        disk.fence()
-        disk.prepare_start("super:none", False)
+        disk.mark_commit_point_passed()
+        disk.write_server_config("super:none", False)
 
 
 def used(*command: object) -> Used:
@@ -135,7 +135,7 @@ def loading(root: Path) -> Used:
     machine.server.start()
     try:
         while machine.mode() is not Mode.LEADER:
-            assert machine.server.process().running and time.monotonic() < began + LOADING, machine.last_words()
+            assert machine.server.inspect_process().running and time.monotonic() < began + LOADING, machine.last_words()
             time.sleep(0.2)
         pid = (machine.root / "run/zookeeper.pid").read_text().split()[0]
         ticks = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:13]

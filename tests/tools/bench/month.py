@@ -7,7 +7,7 @@ from tests.lab.region import Region
 from tests.lab.settings import NO_STREAM
 from tests.tools.bench.ensembles import typed
 from tests.tools.bench.figures import Figure, Figures, Step
-from zkboot.loop.quick_check import TIMER
+from zkboot.loop.quick_check import TIMER_ARGV
 
 HOURS = 730
 NEVER = 3600  # seconds between two runs of recover, so that only the counted turns run
@@ -27,7 +27,7 @@ def month(samples: int, step: Step) -> Figures:
         zk.wait_serving(3)
         follower = zk.followers()[0]
         zk.wait_until(lambda: not any(machine.zkboot_pids() for machine in zk.living), "no zkboot runs")
-        zk.wait_until(lambda: not calls_of(region, follower, *TIMER), "a quick check makes no call")
+        zk.wait_until(lambda: not calls_of(region, follower, *TIMER_ARGV), "a quick check makes no call")
         works = (
             (BACKUPS, ("backup",)),
             (DRILLS, ("verify", "--drill")),

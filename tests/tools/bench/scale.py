@@ -8,9 +8,9 @@ from tests.lab.sim.quick import in_turn
 from tests.tools.bench.figures import Figure, Figures, Step
 from tests.tools.bench.scale_world import Ensemble, ensemble, other_clusters
 from zkboot import parallel
-from zkboot.loop.turn import turn
+from zkboot.loop.cycle import run_cycle
 from zkboot.model import Action
-from zkboot.record import documents
+from zkboot.record import json_format
 from zkboot.world import World
 
 SIZES = (3, 7, 15, 31, 63, 127, 255)
@@ -55,7 +55,7 @@ def calls_of(what: str, row: Row) -> Figures:
 
 
 def measure(of: Ensemble) -> Row:
-    return Row(len(documents.record_to_json(of.record)), cost(of, serves=True), cost(of, serves=False))
+    return Row(len(json_format.record_to_json(of.record)), cost(of, serves=True), cost(of, serves=False))
 
 
 def cost(of: Ensemble, serves: bool) -> Cost:
@@ -71,6 +71,6 @@ def cost(of: Ensemble, serves: bool) -> Cost:
 
 
 def take_turn(of: Ensemble, world: World) -> None:
-    with patch.object(parallel, "read", in_turn):  # one thread, because `Asked` counts without a lock
-        found = turn(world, of.node.settings)
-    assert found.decision.action in (Action.HEALTHY, Action.WAIT) and found.observation is not None, found.sentence
+    with patch.object(parallel, "map_in_threads", in_turn):  # one thread, because `Asked` counts without a lock
+        found = run_cycle(world, of.node.settings)
+    assert found.decision.action in (Action.HEALTHY, Action.WAIT) and found.observation is not None, found.message

@@ -33,10 +33,10 @@ from zkboot.model import (
     Server,
     ServerProcess,
 )
-from zkboot.node_protocols import Clock, DiskApi, Peer, ServerApi, View
-from zkboot.record import documents
+from zkboot.node_protocols import Clock, ConfigurationAndIdentity, DiskApi, ServerApi, ServerStats
+from zkboot.record import json_format
 from zkboot.record import store as records
-from zkboot.world import BackupsApi, GroupApi, Store, Stored, World
+from zkboot.world import AutoScalingApi, BackupsApi, StateStore, StoredObject, World
 
 IDENTITY = ClusterIdentity("0" * 32, 1)
 VOTERS = 5
@@ -68,14 +68,14 @@ class Asked:
         def ask(*arguments: Any) -> Any:
             found = method(*arguments)
             bodies = [found, *arguments]
-            self.bytes += sum(len(body.body if isinstance(body, Stored) else body) for body in bodies if is_body(body))
+            self.bytes += sum(len(body.body if isinstance(body, StoredObject) else body) for body in bodies if is_body(body))
             return found
 
         return ask
 
 
 def is_body(value: object) -> bool:
-    return isinstance(value, (Stored, bytes))
+    return isinstance(value, (StoredObject, bytes))
 
 
 class Members:
@@ -93,7 +93,7 @@ class Members:
     def process(self) -> ServerProcess:
         return ServerProcess(True, 1000.0, Mode.LEADER if self.serves else Mode.NONE)
 
-    def ask(self, addresses: frozenset[str]) -> dict[str, Peer | None]:
+    def ask(self, addresses: frozenset[str]) -> dict[str, ServerStats | None]:
         return {address: self._answer(address) for address in addresses} if self.serves else dict.fromkeys(addresses)
 
     def watch_connections(self) -> None:
@@ -102,17 +102,17 @@ class Members:
     def pulse(self, address: str) -> None:
         """A pulse asks AWS nothing."""
 
-    def _answer(self, address: str) -> Peer | None:
+    def _answer(self, address: str) -> ServerStats | None:
         server = self.by_address.get(address)
         if server is None:
             return None
         if server.id == 1:
             voters = len(self.configuration.voters)
-            return Peer(Mode.LEADER, VERSION + 99, voters - 1, voters)
-        return Peer(Mode.FOLLOWER if server.role is Role.PARTICIPANT else Mode.OBSERVER, VERSION + 99)
+            return ServerStats(Mode.LEADER, VERSION + 99, voters - 1, voters)
+        return ServerStats(Mode.FOLLOWER if server.role is Role.PARTICIPANT else Mode.OBSERVER, VERSION + 99)
 
-    def view(self, address: str) -> View:
-        return View(self.configuration, IDENTITY)
+    def view(self, address: str) -> ConfigurationAndIdentity:
+        return ConfigurationAndIdentity(self.configuration, IDENTITY)
 
     def read(self) -> Disk:
         data = DiskData(7, 7, VERSION + 99, self.configuration)
@@ -159,16 +159,16 @@ class Ensemble:
         self.configuration = Configuration(VERSION, self.servers)
         self.record = self._record(instances)
         self.reports = [self._report(server, instance) for server, instance in zip(self.servers, instances, strict=True)]
-        put(records.record_key(CLUSTER), documents.record_to_json(self.record))
+        put(records.record_key(CLUSTER), json_format.record_to_json(self.record))
         for report in self.reports:
-            put(records.report_key(CLUSTER, report.instance_id), documents.report_to_json(report))
+            put(records.report_key(CLUSTER, report.instance_id), json_format.report_to_json(report))
 
     def _record(self, instances: list[Instance]) -> ClusterRecord:
         members = {
             server.id: Claim(instance.id, server.address, instance.availability_zone, 1_700_000_000.0)
             for server, instance in zip(self.servers, instances, strict=True)
         }
-        me = self.node.metadata.me()
+        me = self.node.metadata.get_instance_identity()
         return ClusterRecord(
             9, "0" * 16, IDENTITY.cluster_id, me.scope, 1, GenerationState.CREATED, me.instance_id, True, (1,), 0, members
         )
@@ -189,7 +189,7 @@ class Ensemble:
 
     def world(self, serves: bool) -> tuple[World, Asked]:
         asked, members = Asked(self.node), Members(self.configuration, serves)
-        store, group = cast(Store, asked), cast(GroupApi, asked)
+        store, group = cast(StateStore, asked), cast(AutoScalingApi, asked)
         server, disk, clock = cast(ServerApi, members), cast(DiskApi, members), cast(Clock, StillClock())
         return World(store, group, self.node.metadata, server, disk, clock, cast(BackupsApi, asked)), asked
 

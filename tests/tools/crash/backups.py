@@ -11,7 +11,7 @@ from tests.lab.machines import Machine
 from tests.lab.region import BUCKET, REGION
 from tests.lab.story import delete_record, record
 from tests.tools.crash.scene import KILLED, Scene
-from zkboot.errors import FAILED
+from zkboot.errors import EXIT_FAILED
 from zkboot.model import ClusterIdentity, QuarantineEntry
 from zkboot.zookeeper.data.quarantine import Quarantine
 
@@ -87,7 +87,7 @@ def a_damaged_backup_is_read_back(scene: Scene) -> None:
     name = newest(zk)
     zk.region.client("s3").put_object(Bucket=BUCKET, Key=f"{prefix(zk)}{name}.tar.gz", Body=b"gone")
     scene.arm(machine)
-    assert "the archive is shorter" in scene.typed(machine, "verify", name, ends_with=FAILED)
+    assert "the archive is shorter" in scene.typed(machine, "verify", name, ends_with=EXIT_FAILED)
     assert "DAMAGED" in machine.zkboot("backups").stdout
     remove(zk, name)
 
@@ -211,7 +211,7 @@ def give_one_up(scene: Scene) -> None:
     spoil(zk, name)
     scene.arm(machine)
     command = ("restore", name, "--replace-live", "--confirm", zk.plan.cluster)
-    scene.typed(machine, *command, done=lambda: record(zk)["generation"] > before, ends_with=FAILED)
+    scene.typed(machine, *command, done=lambda: record(zk)["generation"] > before, ends_with=EXIT_FAILED)
     scene.until_generation(before + 1)
     scene.until_serving(3)
     remove(zk, name)

@@ -6,7 +6,7 @@ from tests.lab.machines import Machine
 from tests.lab.story import LONG, forget_zkboot, nobody_serves, record
 from tests.tools.crash.backups import copy_of_all
 from tests.tools.crash.scene import AGAIN, Scene
-from zkboot.errors import HALTED
+from zkboot.errors import EXIT_HALTED
 
 
 def confirm(zk: Group) -> tuple[str, str]:
@@ -99,7 +99,7 @@ def adopt(scene: Scene, machine: Machine) -> None:
     machine.kill_server()
     scene.until(lambda: not machine.server_pid, "its server is stopped")
     # On a busy machine, the server may start more slowly than zkboot waits. The operator then types the command again.
-    scene.typed(machine, "adopt", "--through", other.address, *confirm(zk), again=(*AGAIN, HALTED))
+    scene.typed(machine, "adopt", "--through", other.address, *confirm(zk), again=(*AGAIN, EXIT_HALTED))
     scene.until(machine.answer, "it serves")
 
 

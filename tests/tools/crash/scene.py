@@ -14,10 +14,10 @@ from tests.lab.ledger import Ledger
 from tests.lab.machines import Machine
 from tests.lab.region import Region
 from tests.lab.story import LONG, Orders, record
-from zkboot.errors import DONE, WAITING
+from zkboot.errors import EXIT_DONE, EXIT_WAITING
 
 KILLED = -signal.SIGKILL
-AGAIN = (KILLED, WAITING)  # the exit codes after which a command is typed again
+AGAIN = (KILLED, EXIT_WAITING)  # the exit codes after which a command is typed again
 
 
 class Order(NamedTuple):
@@ -148,7 +148,7 @@ class Scene:
         *arguments: str,
         ready: Callable[[], object] | None = None,
         done: Callable[[], object] = lambda: False,
-        ends_with: int = DONE,
+        ends_with: int = EXIT_DONE,
         again: tuple[int, ...] = AGAIN,
     ) -> str:
         """Type a command on this machine, and return its last output.

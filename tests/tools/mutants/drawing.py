@@ -15,8 +15,8 @@ from tests.tools.mutants.tracing import PACKAGES, ROOT
 # These modules do not decide whether data is loaded, set aside, restored, pruned or called complete.
 OUT_OF_SCOPE = (
     "zkboot/actions/context.py",
-    "zkboot/actions/members.py",
-    "zkboot/actions/rolling.py",
+    "zkboot/actions/membership_changes.py",
+    "zkboot/actions/rolling_restart.py",
     "zkboot/backup/age_file.py",
     "zkboot/backup/progress.py",
     "zkboot/restore/clone_warnings.py",

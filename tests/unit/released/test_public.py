@@ -93,9 +93,9 @@ for module in pkgutil.walk_packages(zkboot.__path__, "zkboot."):
 def test_an_old_path_gives_the_very_thing_of_today():
     from zkboot.reconcile import Turn as Old
 
-    from zkboot.loop.turn import Turn
+    from zkboot.loop.cycle import CycleResult
 
-    assert Old is Turn
+    assert Old is CycleResult
 
 
 def test_a_name_that_never_was_is_an_ordinary_import_error():

@@ -195,6 +195,6 @@ def keep_place(path: str, place: Place | None) -> None:
     if place is None:
         return
     try:
-        files.write(path, json.dumps({"schema": 1, **place._asdict()}))
+        files.write_atomically(path, json.dumps({"schema": 1, **place._asdict()}))
     except OSError as error:
         raise ZkbootError(f"{path}: how far the journal was sent cannot be written: {error.strerror}") from error

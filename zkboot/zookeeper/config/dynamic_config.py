@@ -11,7 +11,7 @@ import os
 import re
 
 from zkboot import files
-from zkboot.errors import UnknownFact, Unsupported
+from zkboot.errors import UnknownFact, UnsupportedSetup
 from zkboot.model import Configuration, Ports, Role, Server
 
 DYNAMIC_CONFIG_FILE_KEY = "dynamicConfigFile"
@@ -46,7 +46,7 @@ def parse_configuration(text: str, version: int = 0, client_port: int = Ports().
         elif key.startswith("server."):
             servers.append(_parse_server_line(int(key.removeprefix("server.")), value, client_port))
         elif key.startswith(("group", "weight")):
-            raise Unsupported(
+            raise UnsupportedSetup(
                 f"{key}={value}: zkboot counts each voter as one. Remove the group and weight lines from the zoo.cfg of every "
                 "server, then restart the servers one after the other"
             )
@@ -146,7 +146,7 @@ def find_local_server_entry(conf_dir: str, server_id: int) -> Server | None:
         return server
     names = [
         name
-        for name in files.listing(conf_dir)
+        for name in files.list_folder(conf_dir)
         if name.startswith("zoo.cfg.dynamic") and not name.endswith(UNCOMMITTED_FILE_SUFFIXES)
     ]
     older = [
@@ -160,7 +160,7 @@ def find_local_server_entry(conf_dir: str, server_id: int) -> Server | None:
 def write_committed(conf_dir: str, configuration: Configuration) -> None:
     """Install a configuration as the committed one: write its file first, then name the file in zoo.cfg. Raises OSError."""
     path = dynamic_config_path(conf_dir, configuration.version)
-    files.write(path, format_without_version(configuration))
+    files.write_atomically(path, format_without_version(configuration))
     set_committed_config_path(conf_dir, path)
 
 
@@ -170,12 +170,12 @@ def set_committed_config_path(conf_dir: str, path: str | None) -> None:
     lines = [line for line in old_text.splitlines() if line.partition("=")[0].strip() != DYNAMIC_CONFIG_FILE_KEY]
     if path is not None:
         lines.append(f"{DYNAMIC_CONFIG_FILE_KEY}={path}")
-    files.write(zoo_cfg_path(conf_dir), "".join(f"{line}\n" for line in lines))
+    files.write_atomically(zoo_cfg_path(conf_dir), "".join(f"{line}\n" for line in lines))
 
 
 def list_dynamic_file_names(conf_dir: str) -> list[str]:
     """Return the names of all files beside zoo.cfg that hold a committed or pending configuration. Raises OSError."""
-    return [name for name in files.listing(conf_dir) if name.startswith(("zoo.cfg.dynamic", "pending"))]
+    return [name for name in files.list_folder(conf_dir) if name.startswith(("zoo.cfg.dynamic", "pending"))]
 
 
 def read_config_file(path: str, default_version: int = 0) -> Configuration | None:

@@ -42,22 +42,22 @@ def read_pending(conf_dir: str, committed: Configuration | None) -> Configuratio
 
 def write_saved_copy(conf_dir: str, pending: Configuration) -> None:
     """Write zkboot's copy of the pending configuration. Raises OSError."""
-    files.write(saved_copy_path(conf_dir), dynamic_config.format_with_version(pending))
+    files.write_atomically(saved_copy_path(conf_dir), dynamic_config.format_with_version(pending))
 
 
 def sync_files_before_start(conf_dir: str) -> None:
     """Put the pending configuration back where the server reads it, or remove both files if none is pending. Raises OSError."""
     pending = read_pending(conf_dir, dynamic_config.read_committed(conf_dir))
     if pending is None:
-        files.remove(next_file_path(conf_dir))
-        files.remove(saved_copy_path(conf_dir))
+        files.remove_if_exists(next_file_path(conf_dir))
+        files.remove_if_exists(saved_copy_path(conf_dir))
         return
     write_saved_copy(conf_dir, pending)
-    files.write(next_file_path(conf_dir), dynamic_config.format_with_version(pending))
+    files.write_atomically(next_file_path(conf_dir), dynamic_config.format_with_version(pending))
 
 
 def set_files_aside(conf_dir: str) -> None:
     """Rename the files, so that neither the server nor zkboot uses them. An operator can still read them. Raises OSError."""
     for path in (next_file_path(conf_dir), saved_copy_path(conf_dir)):
         if files.exists(path):
-            files.rename(path, f"{saved_copy_path(conf_dir)}.aside")
+            files.rename_durably(path, f"{saved_copy_path(conf_dir)}.aside")

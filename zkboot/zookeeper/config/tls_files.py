@@ -76,9 +76,9 @@ def write_files(conf_dir: str, tls_state: TlsState, pem_files: PemFiles | None =
             ("node.pem", pem_files.node_key_and_certificate),
         ):
             if files.read_text(f"{folder}/{name}") != text:
-                files.write(f"{folder}/{name}", text)
+                files.write_atomically(f"{folder}/{name}", text)
             elif name == "node.pem":
                 # A server loads this file and members.pem in two threads. If both changed at once, it may still use the former
                 # certificate. A new modification time makes the server load both files again.
                 os.utime(f"{folder}/{name}")
-    files.write(f"{folder}/held.json", json.dumps({"schema": SCHEMA, **tls_state._asdict()}, indent=1) + "\n")
+    files.write_atomically(f"{folder}/held.json", json.dumps({"schema": SCHEMA, **tls_state._asdict()}, indent=1) + "\n")

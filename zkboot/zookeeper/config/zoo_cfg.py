@@ -110,7 +110,7 @@ def write_zoo_cfg(conf_dir: str, text: str) -> None:
     """
     path = dynamic_config.zoo_cfg_path(conf_dir)
     try:
-        files.write(path, text)
+        files.write_atomically(path, text)
     except OSError:
         current_properties = dynamic_config.parse_java_properties(files.read_text(path) or "")
         size_dependent = dict.fromkeys(("initLimit", *SNAPSHOT_FREQUENCY_KEYS), "")
@@ -127,7 +127,7 @@ def save_copy_of_original(conf_dir: str) -> None:
     text = files.read_text(path)
     copy_path = f"{path}.before-zkboot"
     if text is not None and not files.exists(copy_path):
-        files.write(copy_path, text)
+        files.write_atomically(copy_path, text)
 
 
 def extra_properties_with_defaults(zookeeper: Zookeeper) -> dict[str, str]:

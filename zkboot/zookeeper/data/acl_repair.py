@@ -26,7 +26,7 @@ from contextlib import suppress
 from typing import BinaryIO, NamedTuple
 
 from zkboot import files
-from zkboot.errors import Damaged
+from zkboot.errors import DamagedData
 from zkboot.zookeeper.data.snapshot_verifier import SnapshotVerifier
 from zkboot.zookeeper.file_formats import data_files, log_blocks, tree_summary, znode_tree
 from zkboot.zookeeper.file_formats.snapshot_parser import (
@@ -55,9 +55,9 @@ MAX_TRAILER_BYTES = (
 
 def find_snapshots_missing_acls(
     snapshot_folder: str, verifier: SnapshotVerifier, skipped_zxids: Collection[int]
-) -> dict[int, Damaged]:
+) -> dict[int, DamagedData]:
     """Return the zxids of the newest snapshots that lack an ACL list, each with the reason. Raises OSError."""
-    incomplete: dict[int, Damaged] = {}
+    incomplete: dict[int, DamagedData] = {}
     for snapshot in _loadable_snapshots_newest_first(snapshot_folder, verifier, skipped_zxids):
         if not snapshot.paths_missing_acls:
             break
@@ -67,17 +67,17 @@ def find_snapshots_missing_acls(
 
 def find_snapshots_with_unrecoverable_acls(
     snapshot_folder: str, log_folder: str, max_record_bytes: int, verifier: SnapshotVerifier, skipped_zxids: Collection[int]
-) -> dict[int, Damaged]:
+) -> dict[int, DamagedData]:
     """Return the zxids of the newest snapshots that lack an ACL which the logs after them lack too. Raises OSError.
 
     The server that wrote these snapshots had already lost the ACLs, but an older snapshot may still lead to the ACLs. The logs
     are searched only up to the next snapshot, so that each log is read once.
     """
-    unrecoverable: dict[int, Damaged] = {}
+    unrecoverable: dict[int, DamagedData] = {}
     last_zxid_to_search = sys.maxsize
     for snapshot in _loadable_snapshots_newest_first(snapshot_folder, verifier, skipped_zxids):
         missing = tree_summary.MissingAclTracker(snapshot)
-        with suppress(Damaged, FileNotFoundError):  # the code that replays the logs reports their damage
+        with suppress(DamagedData, FileNotFoundError):  # the code that replays the logs reports their damage
             for record, log_path in _read_records_after(snapshot.zxid, log_folder, max_record_bytes):
                 if not missing.paths or record.zxid > last_zxid_to_search:
                     break
@@ -94,7 +94,7 @@ def _loadable_snapshots_newest_first(
 ) -> Iterator[data_files.SnapshotInfo]:
     """Yield the snapshots that a server could load, except those whose zxid is in `skipped_zxids`."""
     for zxid, path in reversed(data_files.list_data_files(snapshot_folder, data_files.SNAPSHOT_PREFIX)):
-        with suppress(Damaged, FileNotFoundError):
+        with suppress(DamagedData, FileNotFoundError):
             if zxid not in skipped_zxids and data_files.is_snapshot_finished(path):
                 yield verifier.verify(path)
 
@@ -130,7 +130,7 @@ def add_missing_acl_lists(
     with (
         open(path, "rb") as old_file,
         data_files.open_decompressed(old_file, path) as source,
-        files.replacing(path, f"{os.path.dirname(snapshot_folder)}/completed") as new_file,
+        files.replace_atomically(path, f"{os.path.dirname(snapshot_folder)}/completed") as new_file,
         data_files.open_compressing_writer(new_file, path) as target,
     ):
         _copy_snapshot_adding_acl_lists(source, target, acl_lists, path)
@@ -158,7 +158,7 @@ def _reconstruct_missing_acl_lists(
                     czxid_by_path[znode] = stat.czxid
     acl_lists = dict.fromkeys(acl_id_by_path.values(), LOST_ACL_PLACEHOLDER)
     missing = tree_summary.MissingAclTracker(snapshot)
-    with suppress(Damaged):  # a server may understand a transaction that zkboot does not
+    with suppress(DamagedData):  # a server may understand a transaction that zkboot does not
         for record, log_path in _read_records_after(snapshot.zxid, log_folder, max_record_bytes):
             for change in missing.apply_transaction(record, log_path):
                 if change.is_create and czxid_by_path.get(change.path) == record.zxid:
@@ -196,7 +196,7 @@ def _copy_snapshot_adding_acl_lists(source: BinaryIO, target: BinaryIO, acl_list
         new_checksum = zlib.adler32(new_bytes, new_checksum)
         tail = tail[len(old_bytes) :]
     if not sealed:
-        raise Damaged(f"{name}: the snapshot no longer matches its seal, so its missing ACL lists were not added")
+        raise DamagedData(f"{name}: the snapshot no longer matches its seal, so its missing ACL lists were not added")
 
 
 def encode_acl_list(acls: AclList) -> bytes:

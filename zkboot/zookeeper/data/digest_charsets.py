@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from encodings.aliases import aliases
 
-from zkboot.errors import Damaged
+from zkboot.errors import DamagedData
 from zkboot.zookeeper.file_formats import data_files, txnlog
 from zkboot.zookeeper.file_formats.transactions import decode_effect
 from zkboot.zookeeper.file_formats.znode_tree import Subtree, Znode
@@ -40,7 +40,7 @@ def load_non_ascii_znodes(
         for snapshot in data_files.list_data_files(f"{data_dir}/version-2", data_files.SNAPSHOT_PREFIX)
         if snapshot.zxid <= max_snapshot_zxid
     ]
-    with suppress(Damaged, StopIteration):
+    with suppress(DamagedData, StopIteration):
         snapshot_zxid, path = next(snapshot for snapshot in reversed(snapshots) if data_files.is_snapshot_finished(snapshot.path))
         with open(path, "rb") as raw_file, data_files.open_decompressed(raw_file, path) as file:
             tree.load_snapshot(file, path)

@@ -13,7 +13,7 @@ from types import MappingProxyType
 from typing import NamedTuple
 
 from zkboot import files
-from zkboot.errors import Damaged, UnknownFact
+from zkboot.errors import DamagedData, UnknownFact
 from zkboot.zookeeper.data import acl_repair, suspect_snapshots
 from zkboot.zookeeper.data.snapshot_verifier import SnapshotVerifier
 from zkboot.zookeeper.file_formats import data_files, log_blocks, txnlog
@@ -75,7 +75,7 @@ class DataFolderReader:
         contents are intact, or two attempts found the same damage.
         """
         previous_damage = ""
-        with files.unknown_on_error():
+        with files.os_errors_as_unknown_fact():
             for _ in range(MAX_READ_ATTEMPTS):
                 fingerprint_before = self._fingerprint_files()
                 if self._cached_contents is not None and self._cached_contents[0] == fingerprint_before:
@@ -126,10 +126,10 @@ class DataFolderReader:
         if chosen.snapshot and not chosen.damage:
             acl_repair.add_missing_acl_lists(chosen.snapshot, self.snapshot_folder, self.log_folder, self.max_record_bytes)
             for path in chosen.excluded_snapshot_paths:
-                files.rename(path, f"{self.snapshot_folder}/not-loaded.{os.path.basename(path)}")
+                files.rename_durably(path, f"{self.snapshot_folder}/not-loaded.{os.path.basename(path)}")
         return chosen
 
-    def _try_without_snapshots(self, excluded_snapshots: Mapping[int, Damaged], required_zxid: int) -> FolderContents | None:
+    def _try_without_snapshots(self, excluded_snapshots: Mapping[int, DamagedData], required_zxid: int) -> FolderContents | None:
         """Return the contents without the excluded snapshots.
 
         Returns None if no snapshot is excluded, or if the remaining files do not lead to `required_zxid`.
@@ -140,19 +140,21 @@ class DataFolderReader:
     def _fingerprint_files(self) -> object:
         file_stats = []
         for folder in {self.snapshot_folder, self.log_folder}:
-            for name in files.listing(folder):
+            for name in files.list_folder(folder):
                 status = os.stat(f"{folder}/{name}")
                 file_stats.append((folder, name, status.st_size, status.st_mtime_ns))
         return sorted(file_stats)
 
-    def _read_contents_once(self, excluded_snapshots: Mapping[int, Damaged] = MappingProxyType({})) -> FolderContents:
+    def _read_contents_once(self, excluded_snapshots: Mapping[int, DamagedData] = MappingProxyType({})) -> FolderContents:
         """Read the contents once. `excluded_snapshots` has the zxid of each snapshot to leave out, and the reason."""
         logs = data_files.list_data_files(self.log_folder, data_files.LOG_PREFIX)
         try:
             snapshot = self._find_newest_valid_snapshot(excluded_snapshots)
             if snapshot is None and logs:
-                raise Damaged(f"{logs[0].path}: there is no complete snapshot for these transaction logs, so no server can start")
-        except Damaged as error:
+                raise DamagedData(
+                    f"{logs[0].path}: there is no complete snapshot for these transaction logs, so no server can start"
+                )
+        except DamagedData as error:
             zxid, _ = self._verify_logs_from(EMPTY_DATABASE_ZXID, logs)
             return FolderContents(zxid, *self._read_and_check_epochs(zxid)[:2], damage=str(error))
         if snapshot is None:
@@ -177,9 +179,9 @@ class DataFolderReader:
             zxid, current, accepted, snapshot, str(damage) if damage else epoch_problem, torn, excluded_paths, bool(logs)
         )
 
-    def _find_newest_valid_snapshot(self, excluded_snapshots: Mapping[int, Damaged]) -> data_files.SnapshotInfo | None:
+    def _find_newest_valid_snapshot(self, excluded_snapshots: Mapping[int, DamagedData]) -> data_files.SnapshotInfo | None:
         """Return the newest intact snapshot. Raises Damaged if there are finished snapshots, but none of them is intact."""
-        first_damage: Damaged | None = None
+        first_damage: DamagedData | None = None
         self._damaged_snapshot_zxids = []
         for zxid, path in reversed(data_files.list_data_files(self.snapshot_folder, data_files.SNAPSHOT_PREFIX)):
             if data_files.is_snapshot_finished(path):
@@ -189,18 +191,18 @@ class DataFolderReader:
                     return self._verifier.verify(path)
                 except data_files.ExceedsJuteMaxBuffer as too_long:
                     raise UnknownFact(f"{too_long}; recovery then continues") from too_long
-                except Damaged as damage:
+                except DamagedData as damage:
                     first_damage = first_damage or damage
                     self._damaged_snapshot_zxids.append(zxid)
         if first_damage:
             raise first_damage
         return None
 
-    def _verify_logs_from(self, zxid: int, logs: list[data_files.DataFile]) -> tuple[int, Damaged | None]:
+    def _verify_logs_from(self, zxid: int, logs: list[data_files.DataFile]) -> tuple[int, DamagedData | None]:
         """Return the last zxid that the logs reach from `zxid`, and the damage that stopped the reading, if any."""
         for log in logs:
             if os.stat(log.path).st_size == 0 and log is not logs[-1]:
-                return zxid, Damaged(f"{log.path}, offset 0: this log is empty, but there are later logs")
+                return zxid, DamagedData(f"{log.path}, offset 0: this log is empty, but there are later logs")
             try:
                 zxid, damage = self._verify_log_from(log.path, zxid)
             except data_files.ExceedsJuteMaxBuffer as too_long:
@@ -209,7 +211,7 @@ class DataFolderReader:
                 return zxid, damage
         return zxid, detect_missing_log_end(self._damaged_snapshot_zxids, zxid, self.log_folder)
 
-    def _verify_log_from(self, path: str, zxid: int) -> tuple[int, Damaged | None]:
+    def _verify_log_from(self, path: str, zxid: int) -> tuple[int, DamagedData | None]:
         """Return the last zxid that one log reaches from `zxid`, and the damage that stopped the reading, if any."""
         verified = self._verified_log_ranges.pop(path, None) or self._verify_log_in_blocks(path, zxid)
         if verified is not None and verified.after_zxid <= zxid:
@@ -228,7 +230,7 @@ class DataFolderReader:
         verified = None
         zxid = after_zxid
         offset = data_files.LOG_HEADER_STRUCT.size
-        with suppress(Damaged), open(path, "rb") as file:
+        with suppress(DamagedData), open(path, "rb") as file:
             for block in log_blocks.read_blocks(file, path, data_files.CHUNK_BYTES):
                 new_records = block.slice_by_zxid(after_zxid) if zxid == after_zxid else block
                 if new_records.transaction_count and not is_next_zxid(
@@ -252,7 +254,7 @@ class DataFolderReader:
 
     def _verify_log_records(
         self, path: str, zxid: int, after_zxid: int, last_record: data_files.LogEntry | None
-    ) -> tuple[int, Damaged | None]:
+    ) -> tuple[int, DamagedData | None]:
         try:
             for record in txnlog.read_log(path, self.max_record_bytes, last_record):
                 last_record = record
@@ -260,11 +262,11 @@ class DataFolderReader:
                     continue
                 if zxid != EMPTY_DATABASE_ZXID and not is_next_zxid(record.zxid, zxid, self._damaged_snapshot_zxids):
                     location = f"{path}, offset {record.offset}"
-                    raise Damaged(f"{location}: transaction 0x{record.zxid:x} follows 0x{zxid:x}: those between are missing")
+                    raise DamagedData(f"{location}: transaction 0x{record.zxid:x} follows 0x{zxid:x}: those between are missing")
                 zxid = record.zxid
         except data_files.ExceedsJuteMaxBuffer:
             raise
-        except Damaged as damage:
+        except DamagedData as damage:
             return zxid, damage
         if last_record is not None and after_zxid != EMPTY_DATABASE_ZXID:
             self._verified_log_ranges[path] = VerifiedLogRange(after_zxid, last_record)
@@ -278,7 +280,7 @@ class DataFolderReader:
             accepted = self._read_epoch_file(ACCEPTED_EPOCH_FILE, epoch)
             if epoch > current:
                 current = self._read_epoch_file(f"{CURRENT_EPOCH_FILE}.tmp", current)
-        except Damaged as damage:
+        except DamagedData as damage:
             return epoch, epoch, str(damage)
         folder = self.snapshot_folder
         if epoch > current:
@@ -298,7 +300,7 @@ class DataFolderReader:
         try:
             return int(text.split("\n")[0])
         except ValueError:
-            raise Damaged(f"{self.snapshot_folder}/{name}, offset 0: not a number: {text[:20]!r}") from None
+            raise DamagedData(f"{self.snapshot_folder}/{name}, offset 0: not a number: {text[:20]!r}") from None
 
 
 def is_next_zxid(zxid: int, previous_zxid: int, damaged_snapshot_zxids: Iterable[int]) -> bool:
@@ -313,9 +315,9 @@ def is_next_zxid(zxid: int, previous_zxid: int, damaged_snapshot_zxids: Iterable
     return zxid == previous_zxid + 1 or (zxid >> 32 > previous_zxid >> 32 and zxid & 0xFFFFFFFF == 1)
 
 
-def detect_missing_log_end(damaged_snapshot_zxids: list[int], last_zxid: int, log_folder: str) -> Damaged | None:
+def detect_missing_log_end(damaged_snapshot_zxids: list[int], last_zxid: int, log_folder: str) -> DamagedData | None:
     """Return the damage if the logs end before the zxid of a damaged snapshot; None otherwise. `is_next_zxid` has the reason."""
     required_zxid = max(damaged_snapshot_zxids, default=last_zxid)
     if last_zxid >= required_zxid:
         return None
-    return Damaged(f"{log_folder}: the logs end with 0x{last_zxid:x}, a damaged snapshot held 0x{required_zxid:x}")
+    return DamagedData(f"{log_folder}: the logs end with 0x{last_zxid:x}, a damaged snapshot held 0x{required_zxid:x}")

@@ -67,11 +67,11 @@ class GenerationFile(NamedTuple):
             **self.identity._asdict(),
             **{name: value for name, value in self._asdict().items() if name != "identity"},
         }
-        files.write(f"{data_dir}/{GENERATION_FILE}", json.dumps(fields, sort_keys=True, indent=1) + "\n")
+        files.write_atomically(f"{data_dir}/{GENERATION_FILE}", json.dumps(fields, sort_keys=True, indent=1) + "\n")
 
     @staticmethod
     def remove(data_dir: str) -> None:
-        files.remove(f"{data_dir}/{GENERATION_FILE}")
+        files.remove_if_exists(f"{data_dir}/{GENERATION_FILE}")
 
 
 class SeedBuildJournal(NamedTuple):
@@ -124,11 +124,11 @@ class SeedBuildJournal(NamedTuple):
             "committed": _config_to_text(disk.data.committed),
             "pending": _config_to_text(disk.data.pending),
         }
-        files.write(f"{data_dir}/{BUILD_FILE}", json.dumps(fields, sort_keys=True, indent=1) + "\n")
+        files.write_atomically(f"{data_dir}/{BUILD_FILE}", json.dumps(fields, sort_keys=True, indent=1) + "\n")
 
     @staticmethod
     def remove(data_dir: str) -> None:
-        files.remove(f"{data_dir}/{BUILD_FILE}")
+        files.remove_if_exists(f"{data_dir}/{BUILD_FILE}")
 
     def is_build_finished(self, generation: GenerationFile | None) -> bool:
         return generation is not None and generation.identity == self.target

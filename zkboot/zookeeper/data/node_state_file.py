@@ -31,8 +31,8 @@ def write_node_state(node: Node, state: Mapping[str, object]) -> None:
     text = json.dumps(state, sort_keys=True, indent=1) + "\n"
     with suppress(OSError):
         files.make_folder(node.state_dir)
-        files.write(f"{node.state_dir}/{STATE_FILE}", text)
-        files.remove(f"{node.run_dir}/{FALLBACK_STATE_FILE}")
+        files.write_atomically(f"{node.state_dir}/{STATE_FILE}", text)
+        files.remove_if_exists(f"{node.run_dir}/{FALLBACK_STATE_FILE}")
         return
     files.make_folder(node.run_dir)
-    files.write(f"{node.run_dir}/{FALLBACK_STATE_FILE}", text)
+    files.write_atomically(f"{node.run_dir}/{FALLBACK_STATE_FILE}", text)

@@ -80,7 +80,7 @@ class Quarantine:
         """
         folders = dict.fromkeys((f"{self._folder}/{name}", f"{self._log_folder}/{name}"))
         for manifest in (COMPLETE_MANIFEST, RETURNED_MANIFEST):
-            files.remove(f"{self._folder}/{name}/{manifest}")
+            files.remove_if_exists(f"{self._folder}/{name}/{manifest}")
         for folder in folders:
             if files.exists(folder):
                 shutil.rmtree(folder)
@@ -106,11 +106,13 @@ class Quarantine:
             "zxid": f"0x{entry.zxid:x}",
             "damaged": entry.damaged,
         }
-        files.write(f"{self._folder}/{entry.name}/{manifest_name}", json.dumps(fields, sort_keys=True, indent=1) + "\n")
+        files.write_atomically(
+            f"{self._folder}/{entry.name}/{manifest_name}", json.dumps(fields, sort_keys=True, indent=1) + "\n"
+        )
 
     def begin_moving_entry_back(self, name: str) -> None:
         """Record the decision to move an entry back to the data folder, which must be empty."""
-        files.rename(f"{self._folder}/{name}/{COMPLETE_MANIFEST}", f"{self._folder}/{name}/{RETURNING_MANIFEST}")
+        files.rename_durably(f"{self._folder}/{name}/{COMPLETE_MANIFEST}", f"{self._folder}/{name}/{RETURNING_MANIFEST}")
 
     def finish_pending_moves(self) -> None:
         """Make the outstanding renames of every entry that is being moved into the quarantine or back."""
@@ -119,23 +121,29 @@ class Quarantine:
             for folder, part, live_folder in self._list_entry_parts(entry.name):
                 files.make_folder(folder)
                 if not files.exists(f"{folder}/{part}") and files.exists(live_folder):
-                    files.rename(live_folder, f"{folder}/{part}")
-            files.rename(f"{self._folder}/{entry.name}/{MOVING_MANIFEST}", f"{self._folder}/{entry.name}/{COMPLETE_MANIFEST}")
+                    files.rename_durably(live_folder, f"{folder}/{part}")
+            files.rename_durably(
+                f"{self._folder}/{entry.name}/{MOVING_MANIFEST}", f"{self._folder}/{entry.name}/{COMPLETE_MANIFEST}"
+            )
         for entry in self._entries_with_manifest(RETURNING_MANIFEST):
             for folder, part, live_folder in self._list_entry_parts(entry.name):
                 self._move_part_back(folder, part, live_folder)
-            files.rename(f"{self._folder}/{entry.name}/{RETURNING_MANIFEST}", f"{self._folder}/{entry.name}/{RETURNED_MANIFEST}")
+            files.rename_durably(
+                f"{self._folder}/{entry.name}/{RETURNING_MANIFEST}", f"{self._folder}/{entry.name}/{RETURNED_MANIFEST}"
+            )
 
     def mark_for_deletion(self, entry: QuarantineEntry) -> None:
         """Record the decision to delete an entry. From now on the entry is not listed."""
-        files.rename(f"{self._folder}/{entry.name}/{COMPLETE_MANIFEST}", f"{self._folder}/{entry.name}/{DELETING_MANIFEST}")
+        files.rename_durably(
+            f"{self._folder}/{entry.name}/{COMPLETE_MANIFEST}", f"{self._folder}/{entry.name}/{DELETING_MANIFEST}"
+        )
 
     def delete_marked_entries(self) -> None:
         """Delete the entries that are marked for deletion. Each manifest goes last, so an interrupted deletion can resume."""
         for entry in self._entries_with_manifest(DELETING_MANIFEST):
             folder = f"{self._folder}/{entry.name}"
             log_folder = f"{self._log_folder}/{entry.name}"
-            parts = (f"{folder}/{part}" for part in files.listing(folder) if part != DELETING_MANIFEST)
+            parts = (f"{folder}/{part}" for part in files.list_folder(folder) if part != DELETING_MANIFEST)
             # In the logs' folder, only the known name is deleted: the server's user could have replaced the folder by a link.
             for path in (f"{log_folder}/log", *parts, folder):
                 if os.path.isdir(path):
@@ -156,11 +164,11 @@ class Quarantine:
         """
         if files.exists(f"{folder}/{part}"):
             if files.exists(live_folder):
-                files.rename(live_folder, f"{folder}/{self._unused_replacement_name(folder)}")
-            files.rename(f"{folder}/{part}", live_folder)
+                files.rename_durably(live_folder, f"{folder}/{self._unused_replacement_name(folder)}")
+            files.rename_durably(f"{folder}/{part}", live_folder)
 
     def _unused_replacement_name(self, folder: str) -> str:
-        taken = set(files.listing(folder))
+        taken = set(files.list_folder(folder))
         return next(name for name in (f"replaced-{number}" for number in range(1, 1000)) if name not in taken)
 
     def clear_leftover_files(self, now: float) -> None:
@@ -170,18 +178,18 @@ class Quarantine:
         and kept.
         """
         for path in self._find_partial_sync_snapshots():
-            files.remove(path)
+            files.remove_if_exists(path)
         for source, folder, part in ((self._data_dir, self._folder, "data"), (self._log_dir, self._log_folder, "log")):
             version_2 = f"{source}/version-2"
-            names = set(files.listing(version_2))
+            names = set(files.list_folder(version_2))
             if names - {folder_contents.CURRENT_EPOCH_FILE, folder_contents.ACCEPTED_EPOCH_FILE}:
                 entry_folder = f"{folder}/{self._new_entry_name(0, now)}"
                 files.make_folder(entry_folder)
-                files.rename(version_2, f"{entry_folder}/{part}")
+                files.rename_durably(version_2, f"{entry_folder}/{part}")
             elif files.exists(version_2):
                 for name in names:
-                    files.remove(f"{version_2}/{name}")
-                files.sync_folder(version_2)
+                    files.remove_if_exists(f"{version_2}/{name}")
+                files.fsync_folder(version_2)
 
     def _find_partial_sync_snapshots(self) -> list[str]:
         """Return the partial snapshots that a joining server left when it ended during its first sync with the leader.
@@ -205,7 +213,7 @@ class Quarantine:
         copies = self._find_partial_sync_snapshots()
         if not copies:
             return ""
-        free = files.room(self._data_dir)
+        free = files.free_bytes(self._data_dir)
         if free >= DISK_FULL_THRESHOLD_BYTES:
             return ""
         free += sum(os.path.getsize(path) for path in copies)
@@ -225,18 +233,18 @@ class Quarantine:
             return
         files.make_folder(target_folder)
         for name in names:
-            files.write(f"{target_folder}/{name}", files.read_text(f"{self._conf_dir}/{name}") or "")
+            files.write_atomically(f"{target_folder}/{name}", files.read_text(f"{self._conf_dir}/{name}") or "")
         if zoo_cfg_text is not None and not files.exists(f"{target_folder}/zoo.cfg"):
             lines = [line for line in zoo_cfg_text.splitlines() if not line.startswith(zoo_cfg.SUPER_DIGEST_KEY)]
-            files.write(f"{target_folder}/zoo.cfg", "".join(f"{line}\n" for line in lines))
+            files.write_atomically(f"{target_folder}/zoo.cfg", "".join(f"{line}\n" for line in lines))
         if zoo_cfg_text is not None:
             dynamic_config.set_committed_config_path(self._conf_dir, None)
         for name in names:
-            files.remove(f"{self._conf_dir}/{name}")
+            files.remove_if_exists(f"{self._conf_dir}/{name}")
 
     def _new_entry_name(self, generation: int, now: float) -> str:
         name = f"{generation}-{time.strftime('%Y%m%dT%H%M%SZ', time.gmtime(now))}"
-        taken = set(files.listing(self._folder)) | set(files.listing(self._log_folder))
+        taken = set(files.list_folder(self._folder)) | set(files.list_folder(self._log_folder))
         return next(
             candidate for candidate in (name, *(f"{name}-{number}" for number in range(2, 1000))) if candidate not in taken
         )
@@ -244,7 +252,9 @@ class Quarantine:
     def _entries_with_manifest(self, *manifest_names: str) -> tuple[QuarantineEntry, ...]:
         """Return the entries that have one of these manifests, in the order of the entries' names."""
         entries = (
-            self._read_manifest(name, manifest_name) for name in files.listing(self._folder) for manifest_name in manifest_names
+            self._read_manifest(name, manifest_name)
+            for name in files.list_folder(self._folder)
+            for manifest_name in manifest_names
         )
         return tuple(entry for entry in entries if entry is not None)
 

@@ -11,9 +11,9 @@ from collections.abc import Collection, Iterable, Iterator
 from itertools import chain
 
 from zkboot import files
-from zkboot.errors import Damaged, ZkbootError
+from zkboot.errors import DamagedData, ZkbootError
 from zkboot.settings.keys import Node
-from zkboot.text import readable
+from zkboot.text import escape_unprintable
 from zkboot.zookeeper.data import acl_repair, folder_contents
 from zkboot.zookeeper.data.quarantine import Quarantine
 from zkboot.zookeeper.data.snapshot_verifier import SnapshotVerifier
@@ -45,7 +45,7 @@ class SessionsAndCounters:
     ) -> None:
         disk_contents = disk_contents or reader.read_contents()
         if disk_contents.snapshot is None or disk_contents.damage:
-            raise Damaged(disk_contents.damage or f"{reader.snapshot_folder} holds no data")
+            raise DamagedData(disk_contents.damage or f"{reader.snapshot_folder} holds no data")
         self.last_zxid = disk_contents.zxid
         snapshot_zxid = disk_contents.snapshot.zxid
         self.ephemeral_owners: dict[bytes, int] = {}
@@ -150,8 +150,8 @@ def write_reset_log(
     if not (state.sessions or state.ephemeral_owners or counters):
         return ""
     if logs and os.stat(logs[-1].path).st_size == 0:  # a server accepts an empty file only as its last log
-        files.remove(logs[-1].path)
-    with files.replacing(f"{node.log_dir}/version-2/log.{first_zxid:x}", f"{node.log_dir}/rewound") as log_file:
+        files.remove_if_exists(logs[-1].path)
+    with files.replace_atomically(f"{node.log_dir}/version-2/log.{first_zxid:x}", f"{node.log_dir}/rewound") as log_file:
         log_file.write(data_files.LOG_MAGIC_AND_VERSION + bytes(8))
         for zxid, (session, (kind, body)) in enumerate(
             _build_reset_transactions(state, counters, epoch, min(max_record_bytes, MAX_MULTI_BYTES)), first_zxid
@@ -163,7 +163,7 @@ def write_reset_log(
     if skip_sequence_numbers:
         message += f", and skipped at least {SEQUENCE_SKIP_PER_GENERATION:,} sequence numbers below {_format_count(len(counters), 'parent')}"
     if exhausted_paths:
-        example = readable(exhausted_paths[0].decode() or "/")
+        example = escape_unprintable(exhausted_paths[0].decode() or "/")
         message += f". WARNING: {len(exhausted_paths)} counters are at the end of their 32 bits and may repeat, first {example}"
     if read_error:
         message += (

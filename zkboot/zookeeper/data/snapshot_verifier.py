@@ -14,7 +14,7 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from zkboot import files
-from zkboot.errors import Damaged
+from zkboot.errors import DamagedData
 from zkboot.zookeeper.file_formats import data_files
 
 CACHE_FILE = "snapshots.json"
@@ -53,7 +53,7 @@ class SnapshotVerifier:
             self._results[key] = self._verify_and_cache(*key)
         result = self._results[key]
         if isinstance(result, str):
-            raise Damaged(result)
+            raise DamagedData(result)
         return result
 
     def verify_newest(self, data_dir: str) -> None:
@@ -94,7 +94,7 @@ class SnapshotVerifier:
             snapshot = snapshot or data_files.verify_snapshot_file(path, self._max_data_bytes)
         except data_files.ExceedsJuteMaxBuffer:
             raise
-        except Damaged as damage:
+        except DamagedData as damage:
             self._write_cache_entry(path, fingerprint, None)
             return str(damage)
         self._write_cache_entry(path, fingerprint, snapshot)
@@ -122,7 +122,7 @@ class SnapshotVerifier:
                 others = [item for item in self._read_cache().items() if item[0] != fingerprint]
                 cache = dict([*others, (fingerprint, CachedVerification(time.monotonic(), snapshot))][-MAX_CACHE_ENTRIES:])
                 files.make_folder(self._run_dir)
-                files.write(f"{self._run_dir}/{CACHE_FILE}", json.dumps(cache))
+                files.write_atomically(f"{self._run_dir}/{CACHE_FILE}", json.dumps(cache))
 
 
 class SealOnlyVerifier(SnapshotVerifier):

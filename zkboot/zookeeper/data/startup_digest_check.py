@@ -86,7 +86,7 @@ def find_mismatch_zxid(data_dir: str, log_dir: str) -> int:
     if analyzed_trace_end != trace_end:
         zxid = str(_analyze_mismatches(data_dir, log_dir))
         with suppress(OSError):
-            files.write(f"{data_dir}/{VERDICT_FILE}", f"{zxid} {trace_end}")
+            files.write_atomically(f"{data_dir}/{VERDICT_FILE}", f"{zxid} {trace_end}")
     return int(zxid)
 
 
@@ -97,7 +97,7 @@ def has_only_harmless_mismatches(data_dir: str) -> bool:
 
 def remove_trace_and_verdict(data_dir: str) -> None:
     for name in (TRACE_FILE, VERDICT_FILE):
-        files.remove(f"{data_dir}/{name}")
+        files.remove_if_exists(f"{data_dir}/{name}")
 
 
 def _ends_with_mismatch(trace: str) -> bool:

@@ -13,7 +13,7 @@ import os
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 
-from zkboot.errors import Damaged, Unsupported
+from zkboot.errors import DamagedData, UnsupportedSetup
 from zkboot.zookeeper.config import dynamic_config
 from zkboot.zookeeper.file_formats import data_files, log_blocks, znode_tree
 
@@ -23,7 +23,7 @@ MIN_SNAPSHOTS_SEARCHED = 3  # the logs since this many snapshots are always sear
 LOG_SEARCH_LIMIT_BYTES = 64 << 20  # older logs are searched while all searched logs together have at most this many bytes
 
 
-def find_snapshots_that_may_lack_a_write(snapshot_folder: str, log_folder: str, max_record_bytes: int) -> dict[int, Damaged]:
+def find_snapshots_that_may_lack_a_write(snapshot_folder: str, log_folder: str, max_record_bytes: int) -> dict[int, DamagedData]:
     """Return the zxids of the suspect snapshots in these version-2 folders, each with the reason. Raises OSError."""
     snapshot_files = data_files.list_data_files(snapshot_folder, data_files.SNAPSHOT_PREFIX)
     if len(snapshot_files) < 2:
@@ -34,7 +34,9 @@ def find_snapshots_that_may_lack_a_write(snapshot_folder: str, log_folder: str, 
     for repeated_zxid in _find_repeated_zxids(_select_logs_to_search(earlier_logs, snapshot_files), max_record_bytes):
         later_snapshots = [snapshot for snapshot in snapshot_files if snapshot.zxid >= repeated_zxid]
         if repeated_zxid > snapshot_files[0].zxid and not _had_single_voter_at(later_snapshots, repeated_zxid):
-            return {zxid: Damaged(f"snapshot.{zxid:x} may lack transaction {repeated_zxid:#x}") for zxid, _ in later_snapshots}
+            return {
+                zxid: DamagedData(f"snapshot.{zxid:x} may lack transaction {repeated_zxid:#x}") for zxid, _ in later_snapshots
+            }
     return {}
 
 
@@ -60,7 +62,7 @@ def _find_repeated_zxids(log_paths: Iterable[str], max_record_bytes: int) -> Ite
     """Yield the zxids that these logs have twice in a row, also at the end of one log and the beginning of the next."""
     last_zxid = -1
     for path in log_paths:
-        with suppress(Damaged, FileNotFoundError), open(path, "rb") as file:  # the code that replays a log reports its damage
+        with suppress(DamagedData, FileNotFoundError), open(path, "rb") as file:  # the code that replays a log reports its damage
             for block in log_blocks.read_blocks(file, path, max_record_bytes):
                 if block.after_zxid + 1 == last_zxid:
                     yield last_zxid
@@ -74,14 +76,14 @@ def _had_single_voter_at(later_snapshots: Iterable[data_files.DataFile], zxid: i
     """
     for _, path in later_snapshots:
         with (
-            suppress(Damaged, FileNotFoundError),
+            suppress(DamagedData, FileNotFoundError),
             open(path, "rb") as raw_file,
             data_files.open_decompressed(raw_file, path) as file,
         ):
             _, config_znode = next(znode_tree.read_snapshot_znodes(file, path, lambda name: name == CONFIG_ZNODE), ("", None))
             try:
                 members = dynamic_config.parse_configuration(config_znode.data.decode() if config_znode else "")
-            except (ValueError, Unsupported):
+            except (ValueError, UnsupportedSetup):
                 return False
             return members.version <= zxid and len(members.voters) == 1
     return False

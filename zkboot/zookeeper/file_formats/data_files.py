@@ -19,7 +19,7 @@ from collections.abc import Generator, Iterable, Iterator
 from contextlib import contextmanager
 from typing import BinaryIO, NamedTuple, cast
 
-from zkboot.errors import Damaged
+from zkboot.errors import DamagedData
 from zkboot.settings import sizing
 from zkboot.zookeeper.file_formats import snappy, snapshot_parser
 
@@ -49,7 +49,7 @@ CHUNK_BYTES = snapshot_parser.CHUNK_BYTES
 ZERO_CHUNK = bytes(CHUNK_BYTES)
 
 
-class ExceedsJuteMaxBuffer(Damaged):
+class ExceedsJuteMaxBuffer(DamagedData):
     """An intact record or znode that is longer than a server accepts. `length` is in bytes.
 
     The disk is not damaged. Either the setting was lowered, or a session with very many ephemeral znodes ended: ZooKeeper writes
@@ -125,7 +125,7 @@ def read_and_check_log_header(file: BinaryIO, path: str) -> None:
     """Read the header of a log. Raises Damaged if the file does not begin with such a header."""
     header = file.read(LOG_HEADER_STRUCT.size)
     if len(header) < LOG_HEADER_STRUCT.size or header[:8] != LOG_MAGIC_AND_VERSION:
-        raise Damaged(f"{path}, offset 0: not the header of a transaction log")
+        raise DamagedData(f"{path}, offset 0: not the header of a transaction log")
 
 
 def read_records(file: BinaryIO, path: str, offset: int, max_record_bytes: int) -> Iterator[LogEntry]:
@@ -152,21 +152,21 @@ def _read_record(file: BinaryIO, path: str, offset: int, max_record_bytes: int) 
         return None
     if not 0 < length <= max_record_bytes:
         problem = f"{path}, offset {offset}: a record of {length} bytes (at most {max_record_bytes} are possible)"
-        raise ExceedsJuteMaxBuffer(problem, length) if _is_record_intact(file, length, checksum) else Damaged(problem)
+        raise ExceedsJuteMaxBuffer(problem, length) if _is_record_intact(file, length, checksum) else DamagedData(problem)
     if length > CHUNK_BYTES and file.seekable() and _is_long_record_truncated(file, length, checksum, f"{path}, offset {offset}"):
         return None
     payload = file.read(length)
     end_byte = file.read(1)
     if end_byte != RECORD_END_BYTE:  # the power failed during this write: no client was told that the transaction is stored
         if _starts_with_shorter_valid_record([payload], checksum):
-            raise Damaged(f"{path}, offset {offset}: the length of a record is wrong")
+            raise DamagedData(f"{path}, offset {offset}: the length of a record is wrong")
         if file.seekable():
             file.seek(-len(end_byte), os.SEEK_CUR)
         return None
     if zlib.adler32(payload) != checksum:
-        raise Damaged(f"{path}, offset {offset}: a record fails its checksum")
+        raise DamagedData(f"{path}, offset {offset}: a record fails its checksum")
     if length < ZXID_OFFSET + RECORD_ZXID_STRUCT.size:
-        raise Damaged(f"{path}, offset {offset}: a record of {length} bytes is too short for a transaction")
+        raise DamagedData(f"{path}, offset {offset}: a record of {length} bytes is too short for a transaction")
     end_offset = offset + RECORD_HEADER_STRUCT.size + length + 1
     return LogEntry(
         RECORD_ZXID_STRUCT.unpack_from(payload, ZXID_OFFSET)[0], offset, end_offset, _payload_changes_tree(payload), payload
@@ -197,10 +197,10 @@ def _is_long_record_truncated(file: BinaryIO, length: int, checksum: int, locati
     if is_intact:
         return False
     if _starts_with_shorter_valid_record(_read_chunks(file, length), checksum):
-        raise Damaged(f"{location}: the length of a record is wrong")
+        raise DamagedData(f"{location}: the length of a record is wrong")
     end_byte = file.read(1)
     if end_byte == RECORD_END_BYTE:
-        raise Damaged(f"{location}: a record fails its checksum")
+        raise DamagedData(f"{location}: a record fails its checksum")
     file.seek(-len(end_byte), os.SEEK_CUR)
     return True
 
@@ -260,7 +260,7 @@ def require_only_zeros_to_end(file: BinaryIO, path: str) -> None:
             return
         if chunk != ZERO_CHUNK[: len(chunk)]:
             nonzero_offset = offset + len(chunk) - len(chunk.lstrip(b"\0"))
-            raise Damaged(f"{path}, offset {nonzero_offset}: bytes after the end of the records")
+            raise DamagedData(f"{path}, offset {nonzero_offset}: bytes after the end of the records")
         offset += len(chunk)
 
 
@@ -341,7 +341,7 @@ def open_decompressed(raw_file: BinaryIO, path: str) -> Iterator[BinaryIO]:
     try:
         yield cast(BinaryIO, gzip.GzipFile(fileobj=raw_file))
     except (EOFError, gzip.BadGzipFile, zlib.error) as error:
-        raise Damaged(f"{path}, offset {raw_file.tell()}: the gzip data is incomplete or damaged: {error}") from error
+        raise DamagedData(f"{path}, offset {raw_file.tell()}: the gzip data is incomplete or damaged: {error}") from error
 
 
 @contextmanager

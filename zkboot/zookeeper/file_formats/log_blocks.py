@@ -13,7 +13,7 @@ from typing import BinaryIO, NamedTuple
 
 from isal.isal_zlib import adler32
 
-from zkboot.errors import Damaged
+from zkboot.errors import DamagedData
 from zkboot.zookeeper.file_formats import data_files, transactions
 from zkboot.zookeeper.file_formats.data_files import CLOSE_SESSION, CREATE_SESSION, LogEntry
 from zkboot.zookeeper.file_formats.transactions import (
@@ -151,7 +151,7 @@ class LogBlock(NamedTuple):
                         yield session, DELETE, change.path.encode(), 0, 0, False
                     yield session, kind, b"", -transactions.is_close_session_without_paths(record.payload), 0, False
         except struct.error as error:
-            raise Damaged(f"after 0x{self.after_zxid:x}: not a transaction that ZooKeeper 3.9 writes: {error}") from error
+            raise DamagedData(f"after 0x{self.after_zxid:x}: not a transaction that ZooKeeper 3.9 writes: {error}") from error
 
 
 def _decode_create_operation(data: bytes, path_start: int, session: int, kind: int) -> OperationTuple:

@@ -9,7 +9,7 @@ int. Snappy's `format_description.txt` describes a block. There is no checksum: 
 import io
 from typing import Any, BinaryIO
 
-from zkboot.errors import Damaged
+from zkboot.errors import DamagedData
 
 MAGIC = b"\x82SNAPPY\0"
 HEADER_BYTES = 16
@@ -24,7 +24,7 @@ class SnappyReader(io.RawIOBase):
 
     def __init__(self, file: BinaryIO, path: str) -> None:
         if not file.read(HEADER_BYTES).startswith(MAGIC):
-            raise Damaged(f"{path}, offset 0: not the header of Snappy data")
+            raise DamagedData(f"{path}, offset 0: not the header of Snappy data")
         self._file = file
         self._path = path
         self._block = io.BytesIO()
@@ -40,7 +40,7 @@ class SnappyReader(io.RawIOBase):
             try:
                 self._block = io.BytesIO(_decompress_block(self._file.read(min(int.from_bytes(length), MAX_BLOCK_BYTES))))
             except ValueError:
-                raise Damaged(f"{self._path}, offset {self._file.tell()}: the Snappy data is incomplete or damaged") from None
+                raise DamagedData(f"{self._path}, offset {self._file.tell()}: the Snappy data is incomplete or damaged") from None
         return count
 
 

@@ -19,8 +19,8 @@ from collections.abc import Callable, Generator
 from contextlib import suppress
 from typing import BinaryIO, NamedTuple
 
-from zkboot.errors import Damaged
-from zkboot.text import readable
+from zkboot.errors import DamagedData
+from zkboot.text import escape_unprintable
 
 CHUNK_BYTES = 1 << 20
 MAX_LENGTH_BYTES = 1 << 29  # zkboot reads strings and buffers up to this length, even if this node's server accepts less
@@ -55,7 +55,7 @@ def verify_and_yield_paths(file: BinaryIO, name: str) -> Generator[list[bytes], 
     """
     reader = ChunkedReader(file, name)
     if reader.read_bytes(HEADER_STRUCT.size)[: len(MAGIC_AND_VERSION)] != MAGIC_AND_VERSION:
-        raise Damaged(f"{name}, offset 0: not the header of a snapshot")
+        raise DamagedData(f"{name}, offset 0: not the header of a snapshot")
     reader.skip_bytes(reader.read_length(SESSION_BYTES) * SESSION_BYTES)
     known_acl_ids = {OPEN_ACL_ID}
     for _ in range(reader.read_length(MIN_ACL_BYTES)):
@@ -144,7 +144,7 @@ def _checked_parent_path(reader: "ChunkedReader", path: bytes, previous_path: by
     parent = path.rpartition(b"/")[0]
     if not (previous_path + b"/").startswith(parent + b"/"):
         raise reader.make_damage_error(
-            f"the znode {readable(path[:MAX_QUOTED_PATH_BYTES].decode(errors='replace'))} without its parent"
+            f"the znode {escape_unprintable(path[:MAX_QUOTED_PATH_BYTES].decode(errors='replace'))} without its parent"
         )
     return parent
 
@@ -175,7 +175,7 @@ class ChunkedReader:
 
     def count_remaining_bytes(self, limit: int) -> int:
         """Return the number of bytes that follow, but at most `limit`."""
-        with suppress(Damaged):
+        with suppress(DamagedData):
             while len(self.buffer) - self.position < limit:
                 self.refill_buffer()
         return min(len(self.buffer) - self.position, limit)
@@ -250,7 +250,7 @@ class ChunkedReader:
             self.position -= SEAL_STRUCT.size
             raise self.make_damage_error("the snapshot's seal is missing or wrong")
 
-    def make_damage_error(self, problem: str, bytes_back: int = 0) -> Damaged:
+    def make_damage_error(self, problem: str, bytes_back: int = 0) -> DamagedData:
         """Return the error for the offset `bytes_back` bytes before the current position.
 
         If a large length field has led to this offset, the message names that field as the likely cause.
@@ -262,4 +262,4 @@ class ChunkedReader:
             if length and length_offset < offset <= end + 2 * ACL_ID_AND_STAT_BYTES
             else ""
         )
-        return Damaged(f"{self._name}, offset {offset}: {problem}{cause}")
+        return DamagedData(f"{self._name}, offset {offset}: {problem}{cause}")

@@ -8,7 +8,7 @@ import struct
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from zkboot.errors import Damaged
+from zkboot.errors import DamagedData
 from zkboot.zookeeper.file_formats import data_files
 
 TXN_HEADER_STRUCT = struct.Struct(">qiqqi")  # session, cxid, zxid, time in ms, type
@@ -107,7 +107,7 @@ def decode_effect(record: data_files.LogEntry, log_path: str) -> TransactionEffe
             changes, TreeDigest(*TXN_DIGEST_STRUCT.unpack(trailer)) if len(trailer) == TXN_DIGEST_STRUCT.size else None
         )
     except (struct.error, UnicodeDecodeError, ValueError) as error:
-        raise Damaged(f"{log_path}, offset {record.offset}: not a transaction that ZooKeeper 3.9 writes: {error}") from error
+        raise DamagedData(f"{log_path}, offset {record.offset}: not a transaction that ZooKeeper 3.9 writes: {error}") from error
 
 
 def is_close_session_without_paths(payload: bytes) -> bool:

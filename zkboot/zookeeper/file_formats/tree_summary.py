@@ -8,7 +8,7 @@ import sys
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from zkboot.errors import Damaged
+from zkboot.errors import DamagedData
 from zkboot.zookeeper.file_formats import data_files, txnlog
 from zkboot.zookeeper.file_formats.transactions import (
     CREATE_TYPES,
@@ -28,7 +28,7 @@ class TreeSummary(NamedTuple):
     digest: TreeDigest | None
 
 
-class UnusableSnapshot(Damaged):
+class UnusableSnapshot(DamagedData):
     """The reason to skip the snapshot with this zxid. A server would load the snapshot, so it must be renamed before a start."""
 
     def __init__(self, text: str, zxid: int) -> None:

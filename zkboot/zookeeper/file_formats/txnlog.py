@@ -16,7 +16,7 @@ from collections.abc import Iterator
 from typing import BinaryIO, NamedTuple
 
 from zkboot import files
-from zkboot.errors import Damaged
+from zkboot.errors import DamagedData
 from zkboot.zookeeper.file_formats import data_files
 from zkboot.zookeeper.file_formats.data_files import LogEntry
 
@@ -27,7 +27,7 @@ RECORD_HEADER_BYTES = data_files.RECORD_HEADER_STRUCT.size
 RECORD_ZXID_OFFSET = RECORD_HEADER_BYTES + data_files.ZXID_OFFSET
 
 
-class TornLog(Damaged):
+class TornLog(DamagedData):
     """The damage of a torn log. `repair_torn_log` repairs the log, unless it has other damage further behind."""
 
 
@@ -50,7 +50,7 @@ def read_log(path: str, max_record_bytes: int, resume_after: LogEntry | None = N
     """
     items = _scan_records_and_tears(path, max_record_bytes, resume_after)
     if resume_after is not None and next(items, None) != resume_after:
-        raise Damaged(f"{path}, offset {resume_after.offset}: the record that was read here before has changed")
+        raise DamagedData(f"{path}, offset {resume_after.offset}: the record that was read here before has changed")
     for item in items:
         if isinstance(item, TornRegion):
             raise TornLog(f"{path}, offset {item.offset}: the log is torn, as by a full disk, and continues at offset {item.end}")
@@ -62,7 +62,7 @@ def is_torn_and_repairable(path: str, max_record_bytes: int) -> bool:
     try:
         # Unlike `any`, `sum` reads the log to its end, where there may be other damage.
         return sum(isinstance(item, TornRegion) for item in _scan_records_and_tears(path, max_record_bytes)) > 0
-    except Damaged:
+    except DamagedData:
         return False
 
 
@@ -74,7 +74,7 @@ def repair_torn_log(path: str, temp_path: str, max_record_bytes: int) -> bool:
     """
     if not is_torn_and_repairable(path, max_record_bytes):
         return False
-    with files.replacing(path, temp_path) as new_log:
+    with files.replace_atomically(path, temp_path) as new_log:
         new_log.write(data_files.LOG_MAGIC_AND_VERSION + bytes(8))
         last_zxid = -1
         for item in _scan_records_and_tears(path, max_record_bytes):
@@ -109,7 +109,7 @@ def _scan_records_and_tears(
                     last_zxid = max(last_zxid, record.zxid)
             except data_files.ExceedsJuteMaxBuffer:
                 raise
-            except Damaged as error:
+            except DamagedData as error:
                 damage = error
             unfinished_record_end = file.tell()  # the end of an unfinished record, by the length in its header
             if damage is None and _has_only_zeros_from(file, path, offset):
@@ -134,7 +134,7 @@ def _has_only_zeros_from(file: BinaryIO, path: str, offset: int) -> bool:
     seek_discarding_buffer(file, offset)
     try:
         data_files.require_only_zeros_to_end(file, path)
-    except Damaged:
+    except DamagedData:
         return False
     return True
 

@@ -12,7 +12,7 @@ from enum import Enum, auto
 from functools import lru_cache
 from typing import BinaryIO, NamedTuple
 
-from zkboot.errors import Damaged, UsageError
+from zkboot.errors import DamagedData, UsageError
 from zkboot.zookeeper.file_formats import data_files
 from zkboot.zookeeper.file_formats.snapshot_parser import (
     ACL_ID_AND_STAT_BYTES,
@@ -252,7 +252,7 @@ class SnapshotScanner:
         self._reader = reader = ChunkedReader(file, name)
         self._needs_data = needs_data
         if reader.read_bytes(HEADER_STRUCT.size)[: len(MAGIC_AND_VERSION)] != MAGIC_AND_VERSION:
-            raise Damaged(f"{name}, offset 0: not the header of a snapshot")
+            raise DamagedData(f"{name}, offset 0: not the header of a snapshot")
         self.sessions = {
             int(LONG.unpack_from(reader.read_bytes(SESSION_BYTES))[0]) for _ in range(reader.read_length(SESSION_BYTES))
         }

@@ -5,10 +5,10 @@ import re
 import socket
 import subprocess
 
-from zkboot.node_protocols import Probes
+from zkboot.node_protocols import JoinDiagnostics
 from zkboot.settings import secrets
 from zkboot.settings.keys import Settings
-from zkboot.text import readable
+from zkboot.text import escape_unprintable
 from zkboot.zookeeper.process.systemd_service import ZOOKEEPER_UNIT
 
 CONNECT_TIMEOUT_SECONDS = 2.0  # Linux sends a lost SYN again after one second
@@ -21,13 +21,13 @@ MAX_QUOTED_CHARACTERS = 200
 LOG_LINE_PREFIX = re.compile(r"\d{4}-\d\d-\d\d[ T][\d:,.]+ .*?\b(?P<level>TRACE|DEBUG|INFO|WARN|ERROR) +(\[.*?\] (- )?)?")
 
 
-class NodeJoinDiagnostics(Probes):
+class NodeJoinDiagnostics(JoinDiagnostics):
     """The implementation of `JoinDiagnostics` with real connections and the server's real log."""
 
     def __init__(self, settings: Settings) -> None:
         self._node = settings.node
 
-    def connect(self, address: str, port: int) -> OSError | None:
+    def try_connect(self, address: str, port: int) -> OSError | None:
         try:
             socket.create_connection((address, port), CONNECT_TIMEOUT_SECONDS).close()
         except OSError as error:
@@ -64,7 +64,7 @@ def extract_last_errors(log_text: str) -> list[str]:
         prefix = LOG_LINE_PREFIX.match(line)
         if not line[:1].strip() or (prefix and prefix["level"] not in ("WARN", "ERROR")):
             continue
-        message = readable(secrets.without(line[prefix.end() if prefix else 0 :]))[:MAX_QUOTED_CHARACTERS]
+        message = escape_unprintable(secrets.without(line[prefix.end() if prefix else 0 :]))[:MAX_QUOTED_CHARACTERS]
         messages.pop(message, None)
         messages[message] = None
     return list(messages)[-MAX_QUOTED_LINES:]

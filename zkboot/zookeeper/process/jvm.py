@@ -76,7 +76,7 @@ def _gc_log_and_heap_dump_flags(heap_bytes: int) -> list[str]:
     dump can be twice as large as the heap. If a dump could fill the root disk, none is made, because zkboot needs that disk.
     """
     gc_log_flag = f"-Xlog:gc*,safepoint:file={LOG_FOLDER}/gc.log:time,uptime,level,tags:filecount=4,filesize=10m"
-    if files.room(os.path.dirname(LOG_FOLDER)) < 2 * heap_bytes:
+    if files.free_bytes(os.path.dirname(LOG_FOLDER)) < 2 * heap_bytes:
         return [gc_log_flag]
     dump_path = f"{LOG_FOLDER}/heap.hprof"  # the JVM never overwrites an existing dump
     return [gc_log_flag, "-XX:+HeapDumpOnOutOfMemoryError", f"-XX:HeapDumpPath={dump_path}"]
@@ -85,7 +85,7 @@ def _gc_log_and_heap_dump_flags(heap_bytes: int) -> list[str]:
 def find_jars(settings: Settings) -> list[str]:
     """Return the paths of ZooKeeper's jars and of all jars that it needs. Raises SettingsError if there are no jars."""
     lib = f"{settings.node.zookeeper_home}/lib"
-    jar_paths = [f"{lib}/{name}" for name in files.listing(lib) if name.endswith(".jar")]
+    jar_paths = [f"{lib}/{name}" for name in files.list_folder(lib) if name.endswith(".jar")]
     if not jar_paths:
         raise SettingsError(f"node.zookeeper_home: there are no jars in {lib}:", "name the folder of ZooKeeper's distribution")
     return jar_paths
@@ -122,11 +122,11 @@ def write_argument_file(settings: Settings) -> str:
     """
     path = f"{settings.node.run_dir}/java.arguments"
     logback_path = f"{settings.node.run_dir}/{LOGBACK_FILE}"
-    with files.unknown_on_error():
+    with files.os_errors_as_unknown_fact():
         files.make_folder(settings.node.run_dir)
         data_dir = settings.node.data_dir
         base_config = files.read_text(os.path.realpath(distribution_logback_path(settings))) or FALLBACK_LOGBACK_CONFIG
-        files.write(
+        files.write_atomically(
             logback_path,
             startup_digest_check.add_trace_to_logback_config(base_config, data_dir, dynamic_config.read_myid(data_dir) or 0),
         )
@@ -134,5 +134,5 @@ def write_argument_file(settings: Settings) -> str:
             argument.replace("\\", "\\\\").replace('"', '\\"')
             for argument in build_arguments(settings, sizing.memory_of_machine(), logback_path)
         )
-        files.write(path, "".join(f'"{argument}"\n' for argument in escaped))
+        files.write_atomically(path, "".join(f'"{argument}"\n' for argument in escaped))
     return path

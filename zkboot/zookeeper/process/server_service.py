@@ -117,19 +117,19 @@ class PidFileService:
         node = self._settings.node
         java = jvm.find_java_executable(self._settings)
         argument_file = jvm.write_argument_file(self._settings)
-        with files.unknown_on_error():
+        with files.os_errors_as_unknown_fact():
             files.make_folder(node.state_dir)
-            files.write(self._should_run_file, "")
+            files.write_atomically(self._should_run_file, "")
             if self._find_running_server() is not None:
                 return
-            files.remove(self._pid_file)
+            files.remove_if_exists(self._pid_file)
             log_path = f"{node.state_dir}/zookeeper.log"
             if os.path.exists(log_path) and os.path.getsize(log_path) > LOG_ROTATION_BYTES:
                 os.replace(log_path, f"{log_path}.1")
             uid = choose_server_uid(node)
             if uid != os.geteuid():
                 elections = f"{node.run_dir}/elections"
-                files.write(elections, "")
+                files.write_atomically(elections, "")
                 for path in (argument_file, elections, f"{node.run_dir}/{jvm.LOGBACK_FILE}"):
                     os.chown(path, uid, -1, follow_symlinks=False)
                 os.chmod(node.run_dir, 0o711)  # the folder keeps its owner: root sends signals to the process in the pid file
@@ -164,12 +164,12 @@ class PidFileService:
             raise UnknownFact(f"the server was not started: {error_text}", "zkboot tries again")
 
     def stop(self) -> None:
-        with files.unknown_on_error():
-            files.remove(self._should_run_file)
+        with files.os_errors_as_unknown_fact():
+            files.remove_if_exists(self._should_run_file)
             running = self._find_running_server()
             if running is not None:
                 self._terminate_process(running)
-            files.remove(self._pid_file)
+            files.remove_if_exists(self._pid_file)
 
     def check_can_start(self) -> None:
         jvm.find_java_executable(self._settings)
@@ -227,7 +227,7 @@ def read_file_owners(node: Node) -> dict[str, int]:
         node.data_dir,
         node.conf_dir,
         *version_folders,
-        *(f"{folder}/{name}" for folder in version_folders for name in files.listing(folder)),
+        *(f"{folder}/{name}" for folder in version_folders for name in files.list_folder(folder)),
     ):
         with suppress(FileNotFoundError):
             uid_by_path[path] = os.stat(path).st_uid

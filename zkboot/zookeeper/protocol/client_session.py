@@ -15,9 +15,9 @@ from typing import TYPE_CHECKING, Any
 from kazoo import exceptions
 from kazoo.security import make_acl, make_digest_acl
 
-from zkboot.errors import NewerSchema, Stale, UnknownFact, ZkbootError
+from zkboot.errors import NewerSchema, StaleState, UnknownFact, ZkbootError
 from zkboot.model import ClusterIdentity, Configuration, Reconfiguration
-from zkboot.node_protocols import View
+from zkboot.node_protocols import ConfigurationAndIdentity
 from zkboot.zookeeper.config import dynamic_config
 
 if TYPE_CHECKING:
@@ -62,7 +62,7 @@ class Session:
         """Give the next requests the whole timeout again, for work that consists of very many requests."""
         self._deadline = time.monotonic() + self._timeout
 
-    def read_configuration_and_identity(self) -> View:
+    def read_configuration_and_identity(self) -> ConfigurationAndIdentity:
         """Return the configuration and the content of the identity znode. Raises UnknownFact."""
         # The identity is awaited first. Only the first request learns why a server refuses the client, and no request may be
         # under way during the login that a hidden configuration needs.
@@ -70,7 +70,7 @@ class Session:
         config_result = self.client.get_async(CONFIG_ZNODE)
         identity = self._await_identity(identity_result)
         try:
-            return View(self._await_configuration(config_result), identity)
+            return ConfigurationAndIdentity(self._await_configuration(config_result), identity)
         except exceptions.NoNodeError as error:
             raise UnknownFact(
                 f"{self._address} has no {CONFIG_ZNODE}:", "upgrade its ensemble to ZooKeeper 3.5 or newer"
@@ -92,7 +92,7 @@ class Session:
         try:
             self.await_result(self.client.reconfig_async(joining, leaving, None, change.version))
         except tuple(refusals) as error:
-            raise Stale(f"reconfiguration of version 0x{change.version:x} refused: {refusals[type(error)]}") from error
+            raise StaleState(f"reconfiguration of version 0x{change.version:x} refused: {refusals[type(error)]}") from error
 
     def restrict_config_acl_if_tree_empty(self, member_subject: str) -> None:
         """If the tree is still empty, hide the members' addresses from clients, by an ACL on /zookeeper/config.
@@ -127,13 +127,13 @@ class Session:
                 " stop one of them"
             )
         if stored_identity.generation > identity.generation:
-            raise Stale(
+            raise StaleState(
                 f"the ensemble at {self._address} is of generation {stored_identity.generation}, above {identity.generation}"
             )
         try:
             self.await_result(self.client.set_async(IDENTITY_ZNODE, body, version=stat.version))
         except exceptions.BadVersionError as error:
-            raise Stale(f"{IDENTITY_ZNODE} was written by another node meanwhile") from error
+            raise StaleState(f"{IDENTITY_ZNODE} was written by another node meanwhile") from error
 
     def confirm_quorum_and_identity(self, identity: ClusterIdentity) -> None:
         """Prove the quorum with a write to a znode that does not exist, then check that the ensemble still has this identity.
@@ -144,7 +144,7 @@ class Session:
             self.await_result(self.client.set_async(NONEXISTENT_ZNODE, b""))
         stored = self._await_identity(self.client.get_async(IDENTITY_ZNODE))
         if stored != identity:
-            raise Stale(f"the ensemble at {self._address} is of {stored or 'no cluster'}, not of {identity}; looking again")
+            raise StaleState(f"the ensemble at {self._address} is of {stored or 'no cluster'}, not of {identity}; looking again")
 
     def _await_identity(self, async_result: Any) -> ClusterIdentity | None:
         try:

@@ -7,9 +7,9 @@ from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager
 from typing import Any, TypeVar
 
-from zkboot.errors import Stale, UnknownFact
+from zkboot.errors import StaleState, UnknownFact
 from zkboot.model import ClusterIdentity, Configuration, Reconfiguration
-from zkboot.node_protocols import View
+from zkboot.node_protocols import ConfigurationAndIdentity
 from zkboot.zookeeper.protocol.client_session import (
     NO_TLS_OPTIONS,
     AclDenied,
@@ -23,7 +23,7 @@ PasswordFetcher = Callable[[], str | None]  # returns the super password, or Non
 
 def read_configuration_and_identity(
     address: str, port: int, timeout: float, tls: Mapping[str, Any] = NO_TLS_OPTIONS, password: PasswordFetcher = lambda: None
-) -> View:
+) -> ConfigurationAndIdentity:
     """Return the configuration and the content of the identity znode, read through this server."""
     return _request_with_superuser_fallback(
         Session.read_configuration_and_identity, lambda login: open_session(address, port, timeout, login, tls), password
@@ -60,12 +60,12 @@ def reconfigure_ensemble(
 
     Even after an error, the configuration that is read afterwards decides whether the reconfiguration succeeded.
     """
-    failure: Stale | UnknownFact | None = None
+    failure: StaleState | UnknownFact | None = None
     try:
         with open_session(address, port, timeout, password, tls) as open_client:
             try:
                 open_client.reconfigure(change)
-            except Stale as error:
+            except StaleState as error:
                 failure = error
             current_config = open_client.read_configuration_and_identity().configuration
             if current_config.version != change.version and is_change_applied(change, current_config):

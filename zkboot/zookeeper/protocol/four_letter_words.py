@@ -10,7 +10,7 @@ import time
 from collections.abc import Iterable, Mapping
 
 from zkboot.model import Mode
-from zkboot.node_protocols import Peer
+from zkboot.node_protocols import ServerStats
 
 Endpoint = tuple[str, int]
 NOT_WHITELISTED_TEXT = "not in the whitelist"
@@ -51,7 +51,7 @@ class ResponseBuffer:
         return (self._complete_lines + self._partial_line).decode(errors="replace")
 
 
-def query_server_stats(endpoints: Iterable[Endpoint], timeout: float) -> dict[Endpoint, Peer | None]:
+def query_server_stats(endpoints: Iterable[Endpoint], timeout: float) -> dict[Endpoint, ServerStats | None]:
     """Send `srvr` to each server, and also `mntr` to a leader. Returns the parsed responses.
 
     The result is None for a server that does not answer `srvr` within `timeout` seconds. A leader whose response to `mntr` is
@@ -62,7 +62,9 @@ def query_server_stats(endpoints: Iterable[Endpoint], timeout: float) -> dict[En
     leaders = [endpoint for endpoint, peer in peers.items() if peer is not None and peer.mode is Mode.LEADER]
     for endpoint, mntr_response in send_mntr(leaders, timeout).items():
         if peer := peers[endpoint]:
-            peers[endpoint] = peer._replace(late=True) if mntr_response is None else add_leader_metrics(peer, mntr_response)
+            peers[endpoint] = (
+                peer._replace(mntr_timed_out=True) if mntr_response is None else add_leader_metrics(peer, mntr_response)
+            )
     return peers
 
 
@@ -111,16 +113,16 @@ def send_word(word: bytes, endpoints: Iterable[Endpoint], timeout: float) -> dic
     return responses
 
 
-def parse_srvr(response: str) -> Peer:
+def parse_srvr(response: str) -> ServerStats:
     """Parse a response to `srvr`. The mode is NONE for a server that runs but does not serve: it answers with a sentence."""
     values = dict(line.split(": ", 1) for line in response.splitlines() if ": " in line)
     try:
-        return Peer(Mode(values["Mode"].strip()), int(values["Zxid"], 16), znodes=int(values.get("Node count", 0)))
+        return ServerStats(Mode(values["Mode"].strip()), int(values["Zxid"], 16), znode_count=int(values.get("Node count", 0)))
     except (KeyError, ValueError):
-        return Peer(Mode.NONE, 0)
+        return ServerStats(Mode.NONE, 0)
 
 
-def add_leader_metrics(peer: Peer, mntr_response: str) -> Peer | None:
+def add_leader_metrics(peer: ServerStats, mntr_response: str) -> ServerStats | None:
     """Return `peer` with the leader's metrics from its response to `mntr`.
 
     Returns `peer` unchanged if the server refuses the word. Returns None if the server has just stopped leading.
@@ -132,7 +134,9 @@ def add_leader_metrics(peer: Peer, mntr_response: str) -> Peer | None:
     followers = metric_value(values, "zk_synced_followers")
     if voters is None or followers is None:
         # A server closes a connection without a session after 10 s, also in the middle of its answer.
-        return peer._replace(late=True) if values and values.get("zk_server_state", Mode.LEADER) == Mode.LEADER else None
+        return (
+            peer._replace(mntr_timed_out=True) if values and values.get("zk_server_state", Mode.LEADER) == Mode.LEADER else None
+        )
     non_voting_followers = metric_value(values, "zk_synced_non_voting_followers") or 0
     observers = metric_value(values, "zk_synced_observers")
     return peer._replace(

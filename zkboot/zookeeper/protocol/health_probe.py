@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from zkboot.errors import UnknownFact
 from zkboot.model import Mode, ProbeResult, TlsStage
-from zkboot.node_protocols import Peer
+from zkboot.node_protocols import ServerStats
 from zkboot.settings.keys import Settings
 from zkboot.zookeeper.config import dynamic_config, tls_files
 from zkboot.zookeeper.protocol import four_letter_words
@@ -98,7 +98,7 @@ def _find_leader_address(settings: Settings) -> str | None:
 def _probe_once(settings: Settings, address: str) -> ProbeResult | None:
     endpoint = address, settings.zookeeper.client_port
 
-    def query_stats() -> Peer:
+    def query_stats() -> ServerStats:
         return four_letter_words.parse_srvr(
             four_letter_words.send_word(b"srvr", [endpoint], settings.timing.ask_timeout)[endpoint] or ""
         )

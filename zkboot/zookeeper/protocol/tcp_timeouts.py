@@ -44,7 +44,7 @@ def apply_to_quorum_connections(settings: Settings) -> None:
             "it needs Linux 5.6, CAP_SYS_PTRACE and pidfd_getfd; or set timing.silence_limit = 0",
         )
         with suppress(OSError):
-            files.write(failure_file, str(problem))
+            files.write_atomically(failure_file, str(problem))
         raise problem from error
     with suppress(OSError):
         os.unlink(failure_file)

@@ -8,13 +8,13 @@ from typing import Any, Literal, TypedDict, cast
 from zkboot.model import ClusterScope, ConditionAge, LocalNode, ProbeResult
 from zkboot.world import World
 
-KEPT_OVER_BOOTS = ("me", "copied", "created", "let_in", "server_id", "address", "version", "went_back")
-Moment = Literal[
+KEYS_KEPT_ACROSS_BOOTS = ("me", "copied", "created", "let_in", "server_id", "address", "version", "went_back")
+TimestampKey = Literal[
     "audited", "deleted", "reported", "started", "stuck", "progressed", "out_of_memory", "dns_failed", "blocked", "reached_leader"
 ]
 
 
-class Noted(TypedDict, total=False):
+class NodeStateFields(TypedDict, total=False):
     """The content of state.json. Other versions of zkboot read it too, so a key keeps its meaning, and unknown keys stay."""
 
     boot: str
@@ -63,60 +63,60 @@ class Noted(TypedDict, total=False):
     version: int  # the configuration's version, once two healthy cycles in a row have seen it
 
 
-def last_pulse(state: Noted) -> ProbeResult | None:
+def last_health_probe(state: NodeStateFields) -> ProbeResult | None:
     fields = state.get("pulse", {})
     return ProbeResult(**fields) if fields.keys() == set(ProbeResult._fields) else None
 
 
-class Notes:
+class NodeState:
     """The node state file. It is read once per cycle, and written only if a field has changed."""
 
     def __init__(self, world: World) -> None:
         self._world = world
-        self._read = world.disk.load()
-        boot = world.clock.boot_id()
-        kept = self._read
-        if kept.get("boot") != boot:
-            kept = {key: value for key, value in kept.items() if key in KEPT_OVER_BOOTS}
-        self.state = cast(Noted, kept | {"boot": boot})
+        self._saved_fields = world.disk.load_node_state()
+        boot_id = world.clock.boot_id()
+        valid_fields = self._saved_fields
+        if valid_fields.get("boot") != boot_id:
+            valid_fields = {key: value for key, value in valid_fields.items() if key in KEYS_KEPT_ACROSS_BOOTS}
+        self.fields = cast(NodeStateFields, valid_fields | {"boot": boot_id})
 
     def condition_ages(self) -> dict[str, ConditionAge]:
         now = self._world.clock.monotonic()
-        return {name: ConditionAge(now - since, at) for name, (since, at) in self.state.get("held", {}).items()}
+        return {name: ConditionAge(now - since, store_date) for name, (since, store_date) in self.fields.get("held", {}).items()}
 
-    def note(self, conditions: tuple[str, ...], store_date: float) -> None:
+    def track_conditions(self, conditions: tuple[str, ...], store_date: float) -> None:
         """Start the timers of new conditions, keep the timers of conditions that still hold, and drop all other timers."""
-        timers = self.state.get("held", {})
+        timers = self.fields.get("held", {})
         now = self._world.clock.monotonic()
-        self.state["held"] = {name: timers.get(name, [now, store_date]) for name in conditions}
+        self.fields["held"] = {name: timers.get(name, [now, store_date]) for name in conditions}
 
-    def is_new(self, conditions: tuple[str, ...]) -> bool:
-        return any(name not in self.state.get("held", {}) for name in conditions)
+    def has_new_condition(self, conditions: tuple[str, ...]) -> bool:
+        return any(name not in self.fields.get("held", {}) for name in conditions)
 
-    def me(self) -> LocalNode | None:
+    def cached_instance_identity(self) -> LocalNode | None:
         """Return this instance's identity as the instance metadata last gave it."""
-        kept = self.state.get("me")
-        return LocalNode(kept[0], kept[1], kept[2], ClusterScope(*kept[3])) if kept else None
+        cached = self.fields.get("me")
+        return LocalNode(cached[0], cached[1], cached[2], ClusterScope(*cached[3])) if cached else None
 
-    def keep_me(self, me: LocalNode) -> None:
+    def cache_instance_identity(self, me: LocalNode) -> None:
         """Store this instance's identity.
 
         If the node state belongs to another instance, this disk is a clone of that instance's disk, server id included.
         """
-        known = self.me()
-        if known is not None and known.instance_id != me.instance_id:
-            self.state = {"boot": self.state["boot"], "copied": known.instance_id}
-        self.state["me"] = [me.instance_id, me.address, me.zone, list(me.scope)]
+        cached = self.cached_instance_identity()
+        if cached is not None and cached.instance_id != me.instance_id:
+            self.fields = {"boot": self.fields["boot"], "copied": cached.instance_id}
+        self.fields["me"] = [me.instance_id, me.address, me.zone, list(me.scope)]
 
-    def since(self, name: Moment) -> float:
+    def seconds_since(self, key: TimestampKey) -> float:
         """Return the seconds since `set_timestamp(key)`, or infinity if that was not called since boot."""
-        at = self.state.get(name)
-        return float("inf") if at is None else self._world.clock.monotonic() - at
+        timestamp = self.fields.get(key)
+        return float("inf") if timestamp is None else self._world.clock.monotonic() - timestamp
 
-    def mark(self, name: Moment) -> None:
-        self.state[name] = self._world.clock.monotonic()
+    def set_timestamp(self, key: TimestampKey) -> None:
+        self.fields[key] = self._world.clock.monotonic()
 
     def save(self) -> None:
-        if self.state != self._read:
-            self._world.disk.save(dict(self.state))
-            self._read = dict(self.state)
+        if self.fields != self._saved_fields:
+            self._world.disk.save_node_state(dict(self.fields))
+            self._saved_fields = dict(self.fields)

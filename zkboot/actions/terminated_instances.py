@@ -13,7 +13,7 @@ from zkboot.steps import step
 from zkboot.world import World
 
 
-def end_their_hooks(world: World, settings: Settings, view: ClusterView) -> None:
+def complete_dead_termination_hooks(world: World, settings: Settings, view: ClusterView) -> None:
     """Complete the termination hooks of instances that were terminated without leaving, for example because their host failed.
 
     Auto Scaling would wait for each such instance until the hook times out, and `terraform apply` waits for that before it
@@ -24,19 +24,19 @@ def end_their_hooks(world: World, settings: Settings, view: ClusterView) -> None
     for instance in view.group.instances.values():
         if (instance.state, instance.lifecycle) == ("terminated", "Terminating:Wait") and instance.id not in view.group.observers:
             with step("forget"):
-                world.group.complete(settings.aws.termination_hook, instance.id)
+                world.group.complete_hook(settings.aws.termination_hook, instance.id)
 
 
-def end_dead_launches(world: World, settings: Settings, view: ClusterView) -> None:
+def abandon_dead_launch_hooks(world: World, settings: Settings, view: ClusterView) -> None:
     """Abandon the launch hooks of instances that were terminated during their launch, so that Auto Scaling replaces them.
 
     Auto Scaling would count each such instance until the hook times out. Every node does this for both groups, because there may
     be no leader, and only an observer may be left. Raises UnknownFact.
     """
-    for i in view.group.instances.values() if view.group else ():
-        if (i.state, i.lifecycle) == ("terminated", "Pending:Wait"):
+    for instance in view.group.instances.values() if view.group else ():
+        if (instance.state, instance.lifecycle) == ("terminated", "Pending:Wait"):
             with step("forget"):
-                world.group.abandon(settings.aws.launch_hook, i.id)
+                world.group.abandon_hook(settings.aws.launch_hook, instance.id)
 
 
 def delete_old_reports(world: World, settings: Settings, view: ClusterView) -> None:
@@ -47,16 +47,16 @@ def delete_old_reports(world: World, settings: Settings, view: ClusterView) -> N
     record, group = view.record, view.group
     if not view.is_leader or group is None or record is None or record.state is not GenerationState.CREATED:
         return
-    listed = records.list_reports(world.store, settings.cluster)
+    listing = records.list_reports(world.store, settings.cluster)
     # A new report may belong to an instance that EC2 does not list yet.
-    old = {i for i, entry in listed.items() if group.date - entry.modified > settings.timing.consistency}
-    unlisted_ids = frozenset(old - group.instances.keys())
+    old_ids = {instance_id for instance_id, entry in listing.items() if group.date - entry.modified > settings.timing.consistency}
+    unlisted_ids = frozenset(old_ids - group.instances.keys())
     if not unlisted_ids:
         return
-    asked = world.group.describe(unlisted_ids)
-    if not asked.lists_me:
+    described = world.group.describe_group(unlisted_ids)
+    if not described.lists_me:
         return
-    for instance_id in sorted(unlisted_ids - asked.instances.keys()):
+    for instance_id in sorted(unlisted_ids - described.instances.keys()):
         report = records.read_report(world.store, settings.cluster, instance_id)
         if report is not None and report_is_obsolete(report, view):
             with step("forget"):
