@@ -6,24 +6,24 @@ from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 
 from zkboot.monitoring.metrics import METRICS
-from zkboot.settings import forms
+from zkboot.settings import string_formats
 from zkboot.settings.keys import KEYS, SECTIONS, Key
-from zkboot.settings.properties import FROM_SETTINGS, MISNAMED, rows
+from zkboot.settings.server_properties import CORRECT_NAME_BY_MISNOMER, SETTING_BY_PROPERTY, build_documentation_rows
 
 HERE = Path(__file__).resolve().parent
 MARKED = re.compile(r"(<!-- table (\w+), written by `make docs` -->\n).*?(<!-- end of table -->)", re.DOTALL)
 # A setting's name and help imply these forms, and a wrong value is refused with their words.
 PLAIN = (
-    forms.WORD,
-    forms.LINE,
-    forms.PATH,
-    forms.URL,
-    forms.BUCKET,
-    forms.METADATA,
-    forms.SERVICE,
-    forms.FLAG,
-    forms.MODE,
-    forms.SSE,
+    string_formats.SINGLE_WORD,
+    string_formats.SINGLE_LINE,
+    string_formats.ABSOLUTE_PATH,
+    string_formats.URL,
+    string_formats.BUCKET_NAME,
+    string_formats.METADATA_ENDPOINT,
+    string_formats.SERVICE_MANAGER,
+    string_formats.JVM_FLAG,
+    string_formats.BACKUP_MODE,
+    string_formats.SSE_ALGORITHM,
 )
 # For each treatment of a property: its heading, and the sentence that introduces its list.
 TREATMENTS = {
@@ -68,8 +68,8 @@ def allowed(key: Key) -> str:
     """The limits of a setting, unless they go without saying."""
     rule = key.rule
     if key.type not in (int, float):
-        words = rule.form.words.removeprefix('"" or ') if rule.form else ""
-        return "" if words in {form.words for form in PLAIN} else words
+        words = rule.form.description.removeprefix('"" or ') if rule.form else ""
+        return "" if words in {form.description for form in PLAIN} else words
     if rule.least:
         return f"0, or at least {rule.least:g}" if rule.high == float("inf") else f"0, or {rule.least:g} to {rule.high:.0f}"
     if rule.high != float("inf"):
@@ -80,9 +80,13 @@ def allowed(key: Key) -> str:
 def properties() -> str:
     """The properties of ZooKeeper that zkboot does not simply pass on, by their treatment. Those with one reason share a line."""
     names: dict[str, dict[str, list[str]]] = {does: {} for does in TREATMENTS}
-    for row in rows():
-        if row.name not in FROM_SETTINGS and row.name not in MISNAMED and (row.why or row.does != "passed on"):
-            names[row.does].setdefault(row.why, []).append(f"`{row.name}`")
+    for row in build_documentation_rows():
+        if (
+            row.name not in SETTING_BY_PROPERTY
+            and row.name not in CORRECT_NAME_BY_MISNOMER
+            and (row.note or row.treatment != "passed on")
+        ):
+            names[row.treatment].setdefault(row.note, []).append(f"`{row.name}`")
     lines = [
         "If a property has a key above, such as `tickTime`, `zkboot` refuses the property and names the key to use.",
         "`zkboot` also refuses some names that ZooKeeper would ignore, such as `requestThrottleLimit`, and gives the right name.",
@@ -100,7 +104,7 @@ def metrics() -> str:
         unit = "" if metric.unit in ("None", "Count") else f" ({metric.unit.lower()})"
         return f"`{name}`{unit}", metric.help
 
-    whole, each = ([name for name, metric in METRICS.items() if metric.each == wanted] for wanted in (False, True))
+    whole, each = ([name for name, metric in METRICS.items() if metric.per_instance == wanted] for wanted in (False, True))
     header = ("metric", "what it is")
     between = "The next metrics also have the dimension `Instance`, so you can look at each member by itself:"
     return f"{table(header, map(one, whole))}\n{between}\n\n{table(header, map(one, each))}"

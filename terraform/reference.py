@@ -13,10 +13,10 @@ from typing import Any
 
 import hcl2
 
-from zkboot.settings import forms, keys, properties
-from zkboot.settings.contradictions import table as contradiction_table
-from zkboot.settings.tls_properties import HARMLESS
-from zkboot.settings.tls_properties import WRITTEN as BY_TLS
+from zkboot.settings import keys, server_properties, string_formats
+from zkboot.settings.contradictions import list_contradiction_rules as contradiction_table
+from zkboot.settings.tls_properties import MANAGED_PROPERTY_NAMES as BY_TLS
+from zkboot.settings.tls_properties import TLS_NEUTRAL_PROPERTIES
 
 HERE = Path(__file__).resolve().parent
 README = HERE / "README.md"
@@ -97,10 +97,16 @@ def settings() -> str:
         name: {"type": key.type.__name__, "default": key.default, **bounds(key), **form(key.rule.form), "help": key.rule.help}
         for name, key in keys.KEYS.items()
     }
-    for key, refused in ((keys.EXTRA, properties.refused()), (keys.FLAGS, properties.refused_as_flags())):
+    for key, refused in (
+        (keys.EXTRA_PROPERTIES_KEY, server_properties.build_property_restrictions()),
+        (keys.JVM_FLAGS_KEY, server_properties.build_jvm_flag_restrictions()),
+    ):
         table[key]["refused"] = {name: {k: v for k, v in why._asdict().items() if v} for name, why in refused.items()}
-    table[keys.EXTRA] |= {"names": form(forms.PROPERTY_NAME), "values": form(forms.PROPERTY_VALUE)}
-    table["zookeeper.tls"]["written"] = {name.lower(): HARMLESS.get(name.lower()) for name in sorted(BY_TLS)}
+    table[keys.EXTRA_PROPERTIES_KEY] |= {
+        "names": form(string_formats.PROPERTY_NAME),
+        "values": form(string_formats.PROPERTY_VALUE),
+    }
+    table["zookeeper.tls"]["written"] = {name.lower(): TLS_NEUTRAL_PROPERTIES.get(name.lower()) for name in sorted(BY_TLS)}
     return json.dumps(table, indent=2) + "\n"
 
 
@@ -111,13 +117,17 @@ def bounds(key: keys.Key) -> dict[str, float]:
     return {name: bound for name, bound in found.items() if bound != float("inf")}
 
 
-def form(form: forms.Form | None) -> dict[str, str]:
+def form(form: string_formats.StringFormat | None) -> dict[str, str]:
     """Raises ValueError for a form that Terraform could not check."""
     if form is None:
         return {}
     if not form.pattern:
-        raise ValueError(f"the form `{form.words}` has no pattern: give it one in zkboot/settings/forms.py")
-    return {"form": form.words, "pattern": f"^({form.pattern})$", **({"never": f"^({form.never})$"} if form.never else {})}
+        raise ValueError(f"the form `{form.description}` has no pattern: give it one in zkboot/settings/string_formats.py")
+    return {
+        "form": form.description,
+        "pattern": f"^({form.pattern})$",
+        **({"never": f"^({form.forbidden_pattern})$"} if form.forbidden_pattern else {}),
+    }
 
 
 def contradictions() -> str:

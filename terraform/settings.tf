@@ -82,7 +82,7 @@ locals {
     if can(regex("^(-Xms|-XX:(Initial|Min)HeapSize=)?[0-9]+[kKmMgGtT]?$", text))
   }
 
-  # `names` are the names under which zkboot/settings/properties.py may refuse a value. `wrong` is any other problem.
+  # `names` are the names under which zkboot/settings/server_properties.py may refuse a value. `wrong` is any other problem.
   given_to_zookeeper = concat(
     [for name, value in local.extra : {
       said  = "zookeeper.extra.${split("=", name)[0]}"

@@ -49,7 +49,7 @@ def test_none_is_stalled_at_a_soft_memory_limit() -> None:
 )
 def test_the_stream_has_memory_for_the_largest_transaction_of_its_server(memory: int, jute_maxbuffer: int) -> None:
     memory, request = memory << 20, jute_maxbuffer << 20
-    largest = request + sizing.extra_size(request, sizing.bytes_of(sizing.heap(memory)))
+    largest = request + sizing.compute_jute_extrasize(request, sizing.parse_jvm_size(sizing.compute_heap_size(memory)))
     (limit,) = re.findall(r"\nMemoryMax=(.+)", (PACKER / "files/zkboot-stream.service").read_text())
-    allowed = memory * int(limit[:-1]) / 100 if limit.endswith("%") else sizing.bytes_of(limit)
+    allowed = memory * int(limit[:-1]) / 100 if limit.endswith("%") else sizing.parse_jvm_size(limit)
     assert allowed >= IDLE_STREAM + COPIES * largest

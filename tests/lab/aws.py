@@ -15,10 +15,10 @@ from tests.lab.iam import Call
 from tests.lab.machines import Machine
 from tests.lab.region import BUCKET, REGION, Region
 from zkboot.aws import credentials, imds, session
-from zkboot.aws.group import AutoScaling, node_metadata
-from zkboot.aws.imds import Imds
-from zkboot.aws.s3 import S3Store
-from zkboot.aws.session import clients
+from zkboot.aws.auto_scaling import AutoScalingGroupClient, create_metadata_client
+from zkboot.aws.imds import ImdsClient
+from zkboot.aws.s3_store import S3Store
+from zkboot.aws.session import get_shared_clients
 from zkboot.settings.keys import Aws, Settings
 
 CLUSTER = "zk"
@@ -33,12 +33,12 @@ class Node(NamedTuple):
     machine: Machine
     settings: Settings
     store: S3Store
-    metadata: Imds
-    autoscaling: AutoScaling
+    metadata: ImdsClient
+    autoscaling: AutoScalingGroupClient
 
     def client(self, service: str) -> Any:
         """Return the same client that the node uses."""
-        return clients(self.settings.aws).client(service)
+        return get_shared_clients(self.settings.aws).get_client(service)
 
     def fault(self, effect: Effect, calls: str = "*", times: int = 0) -> Fault:
         return self.region.gateway.add(Fault(effect, (self.machine.instance_id,), calls, times))
@@ -56,10 +56,10 @@ def node(size: int = 1, **aws: str) -> Iterator[Node]:
     """
     with Region() as region, pytest.MonkeyPatch.context() as patience:
         # The metadata service is a thread of this process, and on a busy machine the node's two seconds can be too short for it.
-        patience.setattr(session, "METADATA_TIMEOUT", 60)
-        patience.setattr(imds, "TIMEOUT", 60.0)
-        clients.cache_clear()  # the next region uses the same addresses with other credentials
-        credentials.forget()
+        patience.setattr(session, "METADATA_TIMEOUT_SECONDS", 60)
+        patience.setattr(imds, "TIMEOUT_SECONDS", 60.0)
+        get_shared_clients.cache_clear()  # the next region uses the same addresses with other credentials
+        credentials.clear_credentials_cache()
         group = region.group(size, name="zk", cluster=CLUSTER, command=IDLE, heartbeat_timeout=3600)
         region.wait_until(lambda: len(group.living) == size, "the group has launched its machines")
         yield node_of(region, group, group.living[0], aws)
@@ -67,8 +67,8 @@ def node(size: int = 1, **aws: str) -> Iterator[Node]:
 
 def node_of(region: Region, group: Group, machine: Machine, aws: Mapping[str, str]) -> Node:
     settings = settings_of(region.endpoint, f"http://{machine.address}:1338", **aws)
-    metadata = node_metadata(settings)
-    return Node(region, group, machine, settings, S3Store(settings), metadata, AutoScaling(settings, metadata))
+    metadata = create_metadata_client(settings)
+    return Node(region, group, machine, settings, S3Store(settings), metadata, AutoScalingGroupClient(settings, metadata))
 
 
 def settings_of(endpoint: str, metadata_endpoint: str, **aws: str) -> Settings:

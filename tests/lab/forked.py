@@ -44,10 +44,10 @@ def preload() -> None:
     own = (module.name for module in pkgutil.walk_packages(zkboot.__path__, "zkboot.") if ".legacy" not in module.name)
     for module in (*MODULES, *own):
         import_module(module)
-    from zkboot.aws.session import _loader
+    from zkboot.aws.session import _get_shared_model_loader
 
     core = botocore.session.get_session()
-    core.register_component("data_loader", _loader())
+    core.register_component("data_loader", _get_shared_model_loader())
     for service, paged in SERVICES.items():
         client = boto3.session.Session("nobody", "nothing", region_name="eu-west-1", botocore_session=core).client(service)
         if paged:

@@ -22,9 +22,9 @@ from tests.lab.iam import ACCOUNT, ADMIN_KEY, ADMIN_SECRET, PARTITION
 from tests.lab.network import Network
 from tests.lab.region import BUCKET, POLICY, REGION, Region
 from tests.lab.user_data import user_data
-from zkboot.aws.session import clients
+from zkboot.aws.session import get_shared_clients
 from zkboot.cli import parser
-from zkboot.monitoring.figures import IDENTIFIER
+from zkboot.monitoring.metrics_collector import SYSLOG_IDENTIFIER
 from zkboot.remote import run_command, waiting
 
 CLUSTER = "orders"
@@ -77,9 +77,9 @@ class Account(Region):
         with pytest.MonkeyPatch.context() as patch:
             patch.setenv("AWS_ACCESS_KEY_ID", key["AccessKeyId"])
             patch.setenv("AWS_SECRET_ACCESS_KEY", key["SecretAccessKey"])
-            clients.cache_clear()
+            get_shared_clients.cache_clear()
             yield
-        clients.cache_clear()
+        get_shared_clients.cache_clear()
 
 
 @contextmanager
@@ -91,10 +91,10 @@ def account(network: Network | None = None) -> Iterator[Account]:
             patch.setenv(f"AWS_{name}", value)
         patch.setattr(waiting, "AGAIN", 0.5)
         patch.setattr(run_command, "AGAIN", 0.2)
-        clients.cache_clear()
+        get_shared_clients.cache_clear()
         region.client("logs").create_log_group(logGroupName=LOG_GROUP)
         yield region
-    clients.cache_clear()
+    get_shared_clients.cache_clear()
 
 
 @contextmanager
@@ -105,7 +105,7 @@ def shipped_metrics(region: Region) -> Iterator[str]:
     def ship() -> None:
         while entry := journal.recv(1 << 20).decode():
             fields = dict(line.split("=", 1) for line in entry.splitlines())
-            if fields["SYSLOG_IDENTIFIER"] != IDENTIFIER:
+            if fields["SYSLOG_IDENTIFIER"] != SYSLOG_IDENTIFIER:
                 continue
             told = json.loads(fields["MESSAGE"])
             where = {"logGroupName": LOG_GROUP, "logStreamName": f"{told['Instance']}/metrics"}

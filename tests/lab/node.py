@@ -23,15 +23,15 @@ from tests.lab.processes import stat
 
 def main() -> int | None:
     """Run zkboot's own main function on this machine."""
-    from zkboot.host.clock import NodeClock
+    from zkboot.host.clock import SystemClock
 
     # The class itself is changed: in a fork, zkboot's modules have imported it already.
-    NodeClock.now = lambda _: time.time() + float(os.environ.get("ZKBOOT_LAB_CLOCK_OFFSET", "0"))
-    NodeClock.boot_id = lambda _: os.environ["ZKBOOT_LAB_BOOT"]
+    SystemClock.now = lambda _: time.time() + float(os.environ.get("ZKBOOT_LAB_CLOCK_OFFSET", "0"))
+    SystemClock.boot_id = lambda _: os.environ["ZKBOOT_LAB_BOOT"]
     if "ZKBOOT_LAB_JOURNAL" in os.environ:
         import zkboot.monitoring.figures
 
-        zkboot.monitoring.figures.JOURNAL = os.environ["ZKBOOT_LAB_JOURNAL"]
+        zkboot.monitoring.metrics_collector.JOURNAL_SOCKET_PATH = os.environ["ZKBOOT_LAB_JOURNAL"]
     interrupt()
     from zkboot.__main__ import main as zkboot_main
 

@@ -42,7 +42,7 @@ from tests.lab.machines import CHECKOUT, Machine, Site
 from tests.lab.network import Loopback, Network
 from tests.lab.settings import settings
 from tests.lab.spot import NOTICE, ON_DEMAND, moment
-from zkboot.aws.imds import OBSERVERS
+from zkboot.aws.imds import OBSERVER_GROUP_SUFFIX
 
 REGION = "eu-west-1"
 ZONES = ("a", "b", "c")
@@ -180,7 +180,7 @@ class Region:
             "region": plan.aws_region,
             "bucket": plan.bucket,
             "cluster": plan.cluster,
-            "group": plan.name.removesuffix(OBSERVERS),  # one role for both groups of an ensemble
+            "group": plan.name.removesuffix(OBSERVER_GROUP_SUFFIX),  # one role for both groups of an ensemble
             "backups": f"backups/{plan.cluster}/",
             "streams": f"streams/{plan.cluster}/",
         }

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Any
 
-from zkboot.settings.keys import EXTRA
+from zkboot.settings.keys import EXTRA_PROPERTIES_KEY
 
 # A wrong value for each key, and the beginning of its sentence after file, line and key.
 WRONG: Mapping[str, tuple[Any, str]] = {
@@ -178,13 +178,13 @@ WRONG_BACKUPS = [
 
 # overrides
 WITH_SECRETS = [
-    {f"{EXTRA}.ssl.keyStore.password": '"tulips\\n"'},
-    {f"{EXTRA}.ssl.keyStore.password": '["tulips"]'},
-    {f"{EXTRA}.ssl.keyStore.password=tulips": "1"},
-    {f"{EXTRA}": "password: tulips"},
+    {f"{EXTRA_PROPERTIES_KEY}.ssl.keyStore.password": '"tulips\\n"'},
+    {f"{EXTRA_PROPERTIES_KEY}.ssl.keyStore.password": '["tulips"]'},
+    {f"{EXTRA_PROPERTIES_KEY}.ssl.keyStore.password=tulips": "1"},
+    {f"{EXTRA_PROPERTIES_KEY}": "password: tulips"},
     {"zookeeper.jvm_flags": "-Dmine.password tulips"},
     {"zookeeper.jvm_flags": '["-Dmine.password=two", "tulips"]'},
-    {"zookeeper.jvm_flags": '["-Dzookeeper.my.secret=tulips"]', f"{EXTRA}.my.secret": "roses"},
+    {"zookeeper.jvm_flags": '["-Dzookeeper.my.secret=tulips"]', f"{EXTRA_PROPERTIES_KEY}.my.secret": "roses"},
     {"zookeeper.jvm_flags": '["-Dzookeeper.DigestAuthenticationProvider.superDigest=super:tulips"]'},
     {"aws.proxy": "http://ann:tulips@proxy:3128"},
     {"aws.proxy": "ann:tulips@proxy:3128"},

@@ -13,7 +13,7 @@ from tests.lab.group import DEADLINE, Group
 from tests.lab.ledger import PAUSE, Ledger
 from tests.lab.machines import MARKER, Machine
 from tests.lab.region import BUCKET, Region
-from zkboot.host.clock import NodeClock
+from zkboot.host.clock import SystemClock
 from zkboot.loop.lock import hold_node_lock
 
 NOTES = "var/zkboot/state.json"  # below a machine's root
@@ -144,7 +144,7 @@ def one_says(region: Region, pattern: str, *machines: Machine, deadline: float =
 @contextmanager
 def between_turns(machine: Machine) -> Iterator[None]:
     """Let no cycle run on the machine inside this block. A cycle would overwrite zkboot's files with what it has read before."""
-    with hold_node_lock(str((machine.root / NOTES).parent), DEADLINE, lambda waiting: None, NodeClock()):
+    with hold_node_lock(str((machine.root / NOTES).parent), DEADLINE, lambda waiting: None, SystemClock()):
         yield
 
 

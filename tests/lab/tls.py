@@ -13,10 +13,10 @@ from tests.lab.machines import Machine
 from tests.lab.region import Region
 from tests.lab.settings import PATIENT, merged
 from tests.lab.story import record
-from zkboot.tls import parameters
-from zkboot.tls.authority import Authority
-from zkboot.tls.levels import WANTED_LEVEL
-from zkboot.tls.parameters import Authorities
+from zkboot.tls import ca_parameters
+from zkboot.tls.authority import CertificateAuthority
+from zkboot.tls.ca_parameters import ClusterCas
+from zkboot.tls.tls_stages import STAGE_BY_TLS_SETTING
 
 CONFIRM = ("--confirm", CLUSTER)
 
@@ -47,7 +47,7 @@ def with_certificates(region: Region, tls: str = "required") -> Group:
 
 
 def has_switched(zk: Group, wish: str) -> bool:
-    return levels(zk) == [WANTED_LEVEL[wish]] * 3 and "restart" not in record(zk) and all(zk.modes().values())
+    return levels(zk) == [STAGE_BY_TLS_SETTING[wish]] * 3 and "restart" not in record(zk) and all(zk.modes().values())
 
 
 def password(zk: Group) -> str:
@@ -55,16 +55,16 @@ def password(zk: Group) -> str:
     return parameter(zk, f"/zkboot/{zk.plan.cluster}/super")
 
 
-def authorities(zk: Group) -> Authorities:
-    name = parameters.names(zk.plan.cluster)[0]
-    return parameters.of_text(parameter(zk, name), zk.plan.cluster, name)
+def authorities(zk: Group) -> ClusterCas:
+    name = ca_parameters.build_parameter_names(zk.plan.cluster)[0]
+    return ca_parameters.parse_cas(parameter(zk, name), zk.plan.cluster, name)
 
 
 def parameter(zk: Group, name: str) -> str:
     return str(zk.region.client("ssm").get_parameter(Name=name, WithDecryption=True)["Parameter"]["Value"])
 
 
-def presents(machine: Machine, signer: Authority) -> bool:
+def presents(machine: Machine, signer: CertificateAuthority) -> bool:
     """Whether the running server presents the certificate on its disk to clients and members, and `signer` has issued it.
 
     A server that does not answer, for example during an election, presents no certificate.

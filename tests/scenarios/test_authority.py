@@ -20,9 +20,9 @@ from tests.lab.machines import Machine
 from tests.lab.region import REGION, Region
 from tests.lab.story import LONG, every_write_kept, have_it_look, serves_again
 from tests.lab.tls import authorities, client_file, parameter, presents, with_certificates
-from zkboot.tls import parameters
-from zkboot.tls.authority import Authority
-from zkboot.tls.parameters import MEMBERS, Authorities
+from zkboot.tls import ca_parameters
+from zkboot.tls.authority import CertificateAuthority
+from zkboot.tls.ca_parameters import MEMBER_CA_PURPOSE, ClusterCas
 
 
 @pytest.mark.slow
@@ -35,7 +35,11 @@ def test_authorities_are_replaced_under_a_writing_client(region: Region) -> None
     servers = {machine.instance_id: machine.server_pid for machine in zk.living}
     with every_write_kept(zk):
         assert "run this again after" in renew(region)
-        everybody(zk, lambda m: trusts(m) == 2 and presents(m, authorities(zk).of(MEMBERS)[0]), "both are trusted")
+        everybody(
+            zk,
+            lambda m: trusts(m) == 2 and presents(m, authorities(zk).filter_by_purpose(MEMBER_CA_PURPOSE)[0]),
+            "both are trusted",
+        )
         assert "not all members know the new CAs yet" in renew(region)
 
         time_passes(zk, hours=3)
@@ -44,7 +48,11 @@ def test_authorities_are_replaced_under_a_writing_client(region: Region) -> None
         assert gets_in(zk, shows=old, trusts=old) and gets_in(zk, shows=new, trusts=new)
 
         time_passes(zk, hours=30 * 24)
-        everybody(zk, lambda m: presents(m, authorities(zk).of(MEMBERS)[1]), "the members show certificates of the new one")
+        everybody(
+            zk,
+            lambda m: presents(m, authorities(zk).filter_by_purpose(MEMBER_CA_PURPOSE)[1]),
+            "the members show certificates of the new one",
+        )
         assert gets_in(zk, shows=old, trusts=new) and not gets_in(zk, shows=old, trusts=old)
 
         time_passes(zk, hours=31 * 24)
@@ -68,16 +76,18 @@ def test_a_leader_is_lost_while_only_one_member_knows_the_new_authorities(region
     zk = region.group(3, settings={"zookeeper": {"tls": "on"}})
     zk.wait_serving(3)
     with every_write_kept(zk):
-        for name in parameters.names(zk.plan.cluster):
+        for name in ca_parameters.build_parameter_names(zk.plan.cluster):
             region.client("ssm").delete_parameter(Name=name)
         assert "CAs are new" in renew(region)
         first = zk.followers()[0]
         have_it_look(first)
         first.zkboot("recover")
-        zk.wait_until(lambda: presents(first, authorities(zk).of(MEMBERS)[0]), "one member has a new certificate")
+        zk.wait_until(
+            lambda: presents(first, authorities(zk).filter_by_purpose(MEMBER_CA_PURPOSE)[0]), "one member has a new certificate"
+        )
         region.lose(zk.leader())
         zk.wait_serving(3, LONG)
-    everybody(zk, lambda m: presents(m, authorities(zk).of(MEMBERS)[0]), "all have new certificates")
+    everybody(zk, lambda m: presents(m, authorities(zk).filter_by_purpose(MEMBER_CA_PURPOSE)[0]), "all have new certificates")
 
 
 def renew(region: Region) -> str:
@@ -90,16 +100,16 @@ def renew(region: Region) -> str:
 
 def time_passes(zk: Group, hours: float) -> None:
     """Make the authorities older by so many hours, with the same keys. The clock of the servers cannot be changed."""
-    at, client_at = parameters.names(zk.plan.cluster)
-    client, known = parameter(zk, client_at), authorities(zk).known
+    at, client_at = ca_parameters.build_parameter_names(zk.plan.cluster)
+    client, known = parameter(zk, client_at), authorities(zk).cas
     aged = tuple(older(one, hours) for one in known)
     for before, after in zip(known, aged, strict=True):
-        client = client.replace(before.pem, after.pem)
-    for name, text in ((at, parameters.to_text(Authorities(aged))), (client_at, client)):
+        client = client.replace(before.certificate_pem, after.certificate_pem)
+    for name, text in ((at, ca_parameters.serialize_cas(ClusterCas(aged))), (client_at, client)):
         zk.region.client("ssm").put_parameter(Name=name, Value=text, Type="SecureString", Overwrite=True)
 
 
-def older(authority: Authority, hours: float) -> Authority:
+def older(authority: CertificateAuthority, hours: float) -> CertificateAuthority:
     found, shift = authority.certificate, timedelta(hours=hours)
     builder = x509.CertificateBuilder().subject_name(found.subject).issuer_name(found.issuer).public_key(found.public_key())
     builder = builder.serial_number(found.serial_number)

@@ -15,7 +15,7 @@ from tests.lab.layouts import ANSIBLE, CONFLUENT, DEBIAN, PUPPET, USER, attach, 
 from tests.lab.region import Region
 from tests.lab.settings import SMALL_JVM, zookeeper_home
 from tests.lab.story import LONG, created_once, every_write_kept
-from zkboot.migrate.required_settings import JAAS, SASL
+from zkboot.migrate.required_settings import JAAS_CONFIG_PROPERTY, SASL_PROVIDER_CLASS
 from zkboot.tls import authority
 from zkboot.zookeeper.config.zoo_cfg import compute_super_digest
 
@@ -56,15 +56,15 @@ def test_servers_of_the_usual_installers_are_adopted_and_replaced(region: Region
 
 @pytest.mark.long
 def test_a_hardened_server_keeps_its_tls_sasl_and_acls_and_has_a_way_back(region: Region, folder: Path) -> None:
-    ca, login = authority.make("ca", "theirs", time.time()), "org.apache.zookeeper.server.auth.DigestLoginModule required"
-    (folder / "ca.pem").write_text(ca.pem)
-    (folder / "key.pem").write_text(authority.sign(ca, "zk", ["zk.example.com"], time.time(), 1).pem)
+    ca, login = authority.create_ca("ca", "theirs", time.time()), "org.apache.zookeeper.server.auth.DigestLoginModule required"
+    (folder / "ca.pem").write_text(ca.certificate_pem)
+    (folder / "key.pem").write_text(authority.issue_certificate(ca, "zk", ["zk.example.com"], time.time(), 1).pem)
     (folder / "jaas").write_text(f'Server {{ {login} user_app="pw"; }};\nClient {{ {login} username="app" password="pw"; }};\n')
     lines = (
         f"sslQuorum=true\nssl.quorum.keyStore.location={folder}/key.pem\nssl.quorum.trustStore.location={folder}/ca.pem\n"
-        f"ssl.quorum.hostnameVerification=false\nauthProvider.1={SASL}\n"
+        f"ssl.quorum.hostnameVerification=false\nauthProvider.1={SASL_PROVIDER_CLASS}\n"
     )
-    sasl = f"-D{JAAS}={folder}/jaas -Dzookeeper.fips-mode=false"
+    sasl = f"-D{JAAS_CONFIG_PROPERTY}={folder}/jaas -Dzookeeper.fips-mode=false"
     flags = f"{sasl} -Dzookeeper.DigestAuthenticationProvider.superDigest={compute_super_digest('theirs')}"
     with old_ensemble(region, folder, (ANSIBLE,) * 3, lines, flags) as servers:
         attach(region, servers, {})

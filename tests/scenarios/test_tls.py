@@ -24,8 +24,8 @@ from tests.lab.tls import client_file, has_switched, levels, password, with_cert
 from tests.scenarios.by_hand import adopt, stop_server
 from zkboot.errors import ZkbootError
 from zkboot.model import TlsStage
-from zkboot.tls import authority, parameters
-from zkboot.tls.parameters import MEMBERS
+from zkboot.tls import authority, ca_parameters
+from zkboot.tls.ca_parameters import MEMBER_CA_PURPOSE
 from zkboot.zookeeper.protocol import client_session
 
 ETHERTYPE_IP = 0x0800
@@ -188,12 +188,12 @@ def test_an_operator_adopts_drills_reseeds_and_restores_with_tls(region: Region)
 def certificates(zk: Group, address: str) -> dict[str, str]:
     """Return a certificate of an unknown authority, and an expired one of the members' own authority."""
     now, names = time.time(), (address, "127.0.0.1")
-    strange = parameters.new(zk.plan.cluster, now).signing(MEMBERS, now)
+    strange = ca_parameters.create_cluster_cas(zk.plan.cluster, now).choose_signing_ca(MEMBER_CA_PURPOSE, now)
     text = zk.region.client("ssm").get_parameter(Name=f"/zkboot/{zk.plan.cluster}/ca", WithDecryption=True)["Parameter"]["Value"]
-    own = parameters.of_text(text, zk.plan.cluster, "ca").signing(MEMBERS, now)
+    own = ca_parameters.parse_cas(text, zk.plan.cluster, "ca").choose_signing_ca(MEMBER_CA_PURPOSE, now)
     return {
-        "stranger": authority.sign(strange, "member", names, now, 30).pem,
-        "expired": authority.sign(own, "member", names, now - 31 * 86_400, 30).pem,
+        "stranger": authority.issue_certificate(strange, "member", names, now, 30).pem,
+        "expired": authority.issue_certificate(own, "member", names, now - 31 * 86_400, 30).pem,
     }
 
 

@@ -10,7 +10,7 @@ import pytest
 from tests.lab import faults
 from tests.lab.aws import BUCKET, Node, in_pages_of, node
 from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET, Call
-from zkboot.aws.backups import PART, S3Backups
+from zkboot.aws.backup_bucket import MIN_PART_BYTES, S3BackupStore
 from zkboot.errors import DamagedData, StaleState, UnknownFact
 from zkboot.settings.keys import Backup
 
@@ -24,8 +24,8 @@ def found() -> Iterator[Node]:
         yield one
 
 
-def backups(found: Node, **more: Any) -> S3Backups:
-    return S3Backups(found.settings._replace(backup=Backup(prefix=PREFIX, bucket=BUCKET, **more)))
+def backups(found: Node, **more: Any) -> S3BackupStore:
+    return S3BackupStore(found.settings._replace(backup=Backup(prefix=PREFIX, bucket=BUCKET, **more)))
 
 
 def unfinished(found: Node) -> int:
@@ -33,23 +33,27 @@ def unfinished(found: Node) -> int:
 
 
 def test_several_parts_arrive_as_they_were_sent(found: Node) -> None:
-    store, body = backups(found), os.urandom(PART * 2 + 12_345)
+    store, body = backups(found), os.urandom(MIN_PART_BYTES * 2 + 12_345)
     parts: list[int] = []
-    store._s3.meta.events.register("provide-client-params.s3.UploadPart", lambda params, **_: parts.append(len(params["Body"])))
+    store._s3_client.meta.events.register(
+        "provide-client-params.s3.UploadPart", lambda params, **_: parts.append(len(params["Body"]))
+    )
     upload = store.upload(KEY, len(body))
     for at in range(0, len(body), 1_000_003):
         upload.send(body[at : at + 1_000_003])
     assert KEY not in store.list(PREFIX).objects
     upload.complete()
     assert b"".join(store.read(KEY)) == body
-    assert parts == [PART, PART, 12_345], "there are servers that want all parts but the last to be of one size"
+    assert parts == [MIN_PART_BYTES, MIN_PART_BYTES, 12_345], (
+        "there are servers that want all parts but the last to be of one size"
+    )
 
 
 def test_the_parts_of_any_size_are_few_enough_and_none_is_too_small(found: Node) -> None:
     store = backups(found)
-    for size in (0, 9000 * PART, 9000 * PART + 1, 100 << 30, 5 << 40):
+    for size in (0, 9000 * MIN_PART_BYTES, 9000 * MIN_PART_BYTES + 1, 100 << 30, 5 << 40):
         upload = store.upload(KEY, size)
-        assert upload._part >= 5 << 20 and -(-size // upload._part) <= 9000
+        assert upload._part_bytes >= 5 << 20 and -(-size // upload._part_bytes) <= 9000
         upload.abort()
 
 
@@ -86,7 +90,7 @@ def test_an_upload_that_another_has_aborted(found: Node) -> None:
     upload = store.upload(KEY, 1)
     assert store.abort_unfinished(KEY) == 1 and unfinished(found) == 0
     with found.fault(no_such_upload, "s3:PutObject"), pytest.raises(StaleState, match="was aborted by another node"):
-        upload.send(bytes(PART))
+        upload.send(bytes(MIN_PART_BYTES))
         upload.complete()
     upload.abort()  # a second abort is no error
 
@@ -100,7 +104,7 @@ def completed_unheard(fault: faults.Fault, call: Call, carry_out: Any) -> faults
 
 
 def test_an_archive_is_kept_where_the_answer_to_its_completion_was_lost(found: Node) -> None:
-    store, body = backups(found), os.urandom(PART + 7)
+    store, body = backups(found), os.urandom(MIN_PART_BYTES + 7)
     upload = store.upload(KEY, len(body))
     upload.send(body)
     with found.fault(completed_unheard, "s3:PutObject") as fault:
@@ -111,8 +115,8 @@ def test_an_archive_is_kept_where_the_answer_to_its_completion_was_lost(found: N
 
 def test_every_page_of_uploads_and_objects_is_read(found: Node) -> None:
     store = backups(found)
-    in_pages_of(store._s3, "ListMultipartUploads", "MaxUploads", 1)
-    in_pages_of(store._s3, "ListObjectsV2", "MaxKeys", 1)
+    in_pages_of(store._s3_client, "ListMultipartUploads", "MaxUploads", 1)
+    in_pages_of(store._s3_client, "ListObjectsV2", "MaxKeys", 1)
     names = [f"{PREFIX}20261122T10470{number}Z" for number in range(3)]
     for name in names:
         store.upload(KEY, 1)
@@ -131,7 +135,7 @@ def test_uploads_of_other_objects_go_on(found: Node) -> None:
 def test_a_part_that_fails_is_told(found: Node) -> None:
     upload = backups(found).upload(KEY, 1)
     with found.fault(faults.deny, "s3:PutObject"), pytest.raises(UnknownFact, match=f"s3:PutObject on s3://{BUCKET}/{KEY}"):
-        upload.send(bytes(PART))
+        upload.send(bytes(MIN_PART_BYTES))
         upload.complete()
     upload.abort()
     assert unfinished(found) == 0
@@ -141,9 +145,9 @@ def test_a_part_is_sent_again_when_the_service_fails_for_a_moment(found: Node) -
     store = backups(found)
     upload = store.upload(KEY, 1)
     with found.fault(faults.unavailable, "s3:PutObject", times=1):
-        upload.send(bytes(PART))
+        upload.send(bytes(MIN_PART_BYTES))
         upload.complete()
-    assert b"".join(store.read(KEY)) == bytes(PART)
+    assert b"".join(store.read(KEY)) == bytes(MIN_PART_BYTES)
 
 
 def test_encryption_is_asked_for(found: Node) -> None:
@@ -190,7 +194,7 @@ def test_another_server_is_sent_the_oldest_checksum_which_a_locked_bucket_takes_
     ):
         newer.only = lambda environ: "CHECKSUM" in " ".join(environ) or "aws-chunked" in environ.get("HTTP_CONTENT_ENCODING", "")
         bare.only = lambda environ: sends_content(environ) and "HTTP_CONTENT_MD5" not in environ
-        body = os.urandom(PART + 1)
+        body = os.urandom(MIN_PART_BYTES + 1)
         upload = store.upload(KEY, len(body))
         upload.send(body)
         upload.complete()

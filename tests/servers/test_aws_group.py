@@ -10,8 +10,8 @@ from tests.lab.aws import IDLE, REGION, Node, cut_short, garbled, in_pages_of, n
 from tests.lab.faults import Answer, Fault
 from tests.lab.iam import ACCOUNT, Call
 from zkboot.aws import session
-from zkboot.aws.group import AutoScaling, node_metadata
-from zkboot.aws.imds import Imds
+from zkboot.aws.auto_scaling import AutoScalingGroupClient, create_metadata_client
+from zkboot.aws.imds import ImdsClient
 from zkboot.errors import UnknownFact
 from zkboot.model import Group, Instance
 
@@ -30,12 +30,12 @@ def found(shared: Node) -> Iterator[Node]:
 
 
 @pytest.fixture
-def impatient(monkeypatch: pytest.MonkeyPatch, found: Node) -> AutoScaling:
+def impatient(monkeypatch: pytest.MonkeyPatch, found: Node) -> AutoScalingGroupClient:
     """Return the group, with clients that have short timeouts and make only one attempt."""
-    monkeypatch.setattr(session, "READ_TIMEOUT", 2.0)
-    monkeypatch.setattr(session, "ATTEMPTS", 1)
-    autoscaling = AutoScaling(found.settings, found.metadata)
-    autoscaling._clients = session.Clients(found.settings.aws)
+    monkeypatch.setattr(session, "READ_TIMEOUT_SECONDS", 2.0)
+    monkeypatch.setattr(session, "MAX_ATTEMPTS", 1)
+    autoscaling = AutoScalingGroupClient(found.settings, found.metadata)
+    autoscaling._clients = session.ClientCache(found.settings.aws)
     return autoscaling
 
 
@@ -54,27 +54,27 @@ def test_the_group_of_the_settings_wins_over_the_tag(found: Node) -> None:
     assert other.metadata.get_instance_identity().scope.group == "another"
 
 
-def without_tags(found: Node, machine_id: str, monkeypatch: pytest.MonkeyPatch) -> Imds:
+def without_tags(found: Node, machine_id: str, monkeypatch: pytest.MonkeyPatch) -> ImdsClient:
     """Return the metadata of an instance whose tags are not available there."""
     service = found.region._imds[machine_id]
     tree = service.tree
     monkeypatch.setattr(service, "tree", lambda: {path: text for path, text in tree().items() if "/tags/" not in path})
-    return node_metadata(found.settings)
+    return create_metadata_client(found.settings)
 
 
 def test_without_tags_the_group_api_is_asked(found: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     metadata = without_tags(found, found.machine.instance_id, monkeypatch)
-    assert metadata.tag("aws:autoscaling:groupName") is None
+    assert metadata.read_tag("aws:autoscaling:groupName") is None
     assert metadata.get_instance_identity() == found.metadata.get_instance_identity()
 
 
 def test_without_tags_and_group_api_the_group_is_unknown(found: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     without_tags(found, found.machine.instance_id, monkeypatch)
     with pytest.raises(UnknownFact, match=r"allow tags in its metadata, or set aws\.group"):
-        Imds(found.settings.aws.metadata_endpoint).get_instance_identity()
+        ImdsClient(found.settings.aws.metadata_endpoint).get_instance_identity()
     found.fault(faults.deny, "autoscaling:DescribeAutoScalingInstances")
     with pytest.raises(UnknownFact, match="needs the permission autoscaling:DescribeAutoScalingInstances"):
-        node_metadata(found.settings).get_instance_identity()
+        create_metadata_client(found.settings).get_instance_identity()
 
 
 # --- describe
@@ -134,8 +134,8 @@ def test_a_terminated_instance_is_told_as_long_as_ec2_lists_it(found: Node) -> N
     assert (told.state, told.lifecycle) == ("terminated", "")
 
 
-def test_instances_of_every_page(found: Node, impatient: AutoScaling) -> None:
-    in_pages_of(impatient._clients.client("ec2"), "DescribeInstances", "MaxResults", 1)
+def test_instances_of_every_page(found: Node, impatient: AutoScalingGroupClient) -> None:
+    in_pages_of(impatient._clients.get_client("ec2"), "DescribeInstances", "MaxResults", 1)
     before = found.calls("ec2:DescribeInstances")
     group = impatient.describe_group(frozenset())
     assert found.calls("ec2:DescribeInstances") - before >= 4
@@ -283,7 +283,7 @@ READING = ("autoscaling:DescribeAutoScalingGroups", "ec2:DescribeInstances", "au
     ids=["denied", "throttled", "503", "silent", "refused"],
 )
 def test_what_is_not_answered_is_unknown(
-    found: Node, impatient: AutoScaling, action: str, effect: faults.Effect, says: str
+    found: Node, impatient: AutoScalingGroupClient, action: str, effect: faults.Effect, says: str
 ) -> None:
     found.fault(effect, action)
     with pytest.raises(UnknownFact, match=f"{action} on .*{says.format(action=action)}"):
@@ -292,7 +292,7 @@ def test_what_is_not_answered_is_unknown(
 
 @pytest.mark.parametrize("action", READING)
 @pytest.mark.parametrize("effect", [cut_short, garbled])
-def test_half_an_answer_is_unknown(found: Node, impatient: AutoScaling, action: str, effect: faults.Effect) -> None:
+def test_half_an_answer_is_unknown(found: Node, impatient: AutoScalingGroupClient, action: str, effect: faults.Effect) -> None:
     found.fault(effect, action)
     with pytest.raises(UnknownFact, match=action):
         CALLS[action](impatient)

@@ -12,7 +12,7 @@ import pytest
 
 from tests.lab.imds import Imds as Service
 from zkboot.aws import imds
-from zkboot.aws.imds import Imds
+from zkboot.aws.imds import ImdsClient
 from zkboot.errors import SettingsError, UnknownFact
 from zkboot.model import ClusterScope, LocalNode
 
@@ -40,7 +40,7 @@ TREE = {
 @pytest.fixture(autouse=True)
 def patience(monkeypatch: pytest.MonkeyPatch) -> None:
     """Wait longer for an answer than a node does: the services here are threads of this process, and the machine may be busy."""
-    monkeypatch.setattr(imds, "TIMEOUT", 60.0)
+    monkeypatch.setattr(imds, "TIMEOUT_SECONDS", 60.0)
 
 
 @pytest.fixture
@@ -62,28 +62,29 @@ def with_(service: Service, path: str, text: str) -> None:
 
 
 def test_who_this_node_is(service: Service) -> None:
-    assert Imds(service.url).get_instance_identity() == LocalNode(
+    assert ImdsClient(service.url).get_instance_identity() == LocalNode(
         "i-1", "10.0.0.4", "eu-west-1a", ClusterScope("123456789012", "eu-west-1", "vpc-1", "zk")
     )
-    assert Imds(service.url).region() == "eu-west-1"
+    assert ImdsClient(service.url).read_region() == "eu-west-1"
 
 
 def test_who_this_node_is_stays_known(service: Service) -> None:
-    metadata = Imds(service.url)
+    metadata = ImdsClient(service.url)
     me = metadata.get_instance_identity()
     service.down = True
     assert metadata.get_instance_identity() == me
 
 
 def test_the_group_is_the_settings_else_the_tags_else_asked_for(service: Service) -> None:
-    assert Imds(service.url, "set", lambda instance_id: "found").get_instance_identity().scope.group == "set"
-    assert Imds(service.url, "", lambda instance_id: "found").get_instance_identity().scope.group == "zk"
+    assert ImdsClient(service.url, "set", lambda instance_id: "found").get_instance_identity().scope.group == "set"
+    assert ImdsClient(service.url, "", lambda instance_id: "found").get_instance_identity().scope.group == "zk"
     without(service, GROUP)
     assert (
-        Imds(service.url, "", lambda instance_id: f"found of {instance_id}").get_instance_identity().scope.group == "found of i-1"
+        ImdsClient(service.url, "", lambda instance_id: f"found of {instance_id}").get_instance_identity().scope.group
+        == "found of i-1"
     )
     with pytest.raises(UnknownFact, match=r"the Auto Scaling group of i-1 is not known: .*aws\.group"):
-        Imds(service.url).get_instance_identity()
+        ImdsClient(service.url).get_instance_identity()
 
 
 @pytest.mark.parametrize(
@@ -101,29 +102,29 @@ def test_the_group_is_the_settings_else_the_tags_else_asked_for(service: Service
 )
 def test_who_is_taken(service: Service, state: str, terminating: bool) -> None:
     with_(service, STATE, state)
-    assert Imds(service.url).is_terminating() is terminating
+    assert ImdsClient(service.url).is_terminating() is terminating
 
 
 def test_outside_a_group_nobody_is_taken(service: Service) -> None:
     without(service, STATE)
-    assert Imds(service.url).is_terminating() is False
+    assert ImdsClient(service.url).is_terminating() is False
 
 
 def test_tags(service: Service) -> None:
-    metadata = Imds(service.url)
-    assert metadata.tag("zkboot:cluster") == "a"
-    assert metadata.tag("zkboot:bucket") is None
+    metadata = ImdsClient(service.url)
+    assert metadata.read_tag("zkboot:cluster") == "a"
+    assert metadata.read_tag("zkboot:bucket") is None
 
 
 def test_one_token_serves_a_process(service: Service) -> None:
-    metadata = Imds(service.url)
+    metadata = ImdsClient(service.url)
     for _ in range(3):
         metadata.is_terminating()
     assert service.calls == {"/latest/api/token": 1, STATE: 3}
 
 
 def test_a_token_that_is_no_longer_taken_is_replaced(service: Service) -> None:
-    metadata = Imds(service.url)
+    metadata = ImdsClient(service.url)
     metadata.is_terminating()
     service.tokens.clear()
     assert metadata.is_terminating() is False
@@ -131,7 +132,7 @@ def test_a_token_that_is_no_longer_taken_is_replaced(service: Service) -> None:
 
 
 def test_a_service_that_takes_no_token_is_unknown(service: Service) -> None:
-    metadata = Imds(service.url)
+    metadata = ImdsClient(service.url)
     service.tokens = type("Forgetful", (dict,), {"__setitem__": lambda *_: None})()
     with pytest.raises(UnknownFact, match="answered with status 401"):
         metadata.is_terminating()
@@ -140,22 +141,22 @@ def test_a_service_that_takes_no_token_is_unknown(service: Service) -> None:
 def test_a_service_that_is_down_is_unknown(service: Service) -> None:
     service.down = True
     with pytest.raises(UnknownFact, match=r"gave no answer: .*aws\.metadata_endpoint must be its address"):
-        Imds(service.url).is_terminating()
+        ImdsClient(service.url).is_terminating()
 
 
-@pytest.mark.parametrize("field", imds.IDENTITY)
+@pytest.mark.parametrize("field", imds.IDENTITY_DOCUMENT_FIELDS)
 @pytest.mark.parametrize("bad", [None, "", 7])
 def test_an_identity_document_is_checked(service: Service, field: str, bad: object) -> None:
     with_(service, IDENTITY, json.dumps({**DOCUMENT, field: bad}))
     with pytest.raises(UnknownFact, match="is not an identity document"):
-        Imds(service.url).get_instance_identity()
+        ImdsClient(service.url).get_instance_identity()
 
 
 @pytest.mark.parametrize("text", ["", "<html>", "[]", "{}"])
 def test_what_is_no_identity_document_is_unknown(service: Service, text: str) -> None:
     with_(service, IDENTITY, text)
     with pytest.raises(UnknownFact, match="identity/document"):
-        Imds(service.url).region()
+        ImdsClient(service.url).read_region()
 
 
 @pytest.mark.parametrize(
@@ -164,7 +165,7 @@ def test_what_is_no_identity_document_is_unknown(service: Service, text: str) ->
 def test_what_every_instance_has_is_never_absent(service: Service, path: str) -> None:
     without(service, path)
     with pytest.raises(UnknownFact, match="holds nothing"):
-        Imds(service.url).get_instance_identity()
+        ImdsClient(service.url).get_instance_identity()
 
 
 # --- wrong answers
@@ -230,7 +231,7 @@ def test_a_wrong_answer_is_unknown(answer: bytes, says: str) -> None:
         service = Wrong(answers)
         try:
             with pytest.raises(UnknownFact, match=says):
-                Imds(service.url).is_terminating()
+                ImdsClient(service.url).is_terminating()
         finally:
             service.close()
 
@@ -242,18 +243,18 @@ def test_version_1_is_never_asked() -> None:
     )
     try:
         with pytest.raises(UnknownFact, match="gave no token: status 404"):
-            Imds(service.url).is_terminating()
+            ImdsClient(service.url).is_terminating()
     finally:
         service.close()
 
 
 @pytest.mark.parametrize("beginning", [b"", b"HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nto"])
 def test_a_service_that_falls_silent_is_unknown(monkeypatch: pytest.MonkeyPatch, beginning: bytes) -> None:
-    monkeypatch.setattr(imds, "TIMEOUT", 0.2)
+    monkeypatch.setattr(imds, "TIMEOUT_SECONDS", 0.2)
     service = Wrong([beginning], silent=True)
     try:
         with pytest.raises(UnknownFact, match="timed out"):
-            Imds(service.url).is_terminating()
+            ImdsClient(service.url).is_terminating()
     finally:
         service.close()
 
@@ -273,7 +274,7 @@ def test_a_service_that_falls_silent_is_unknown(monkeypatch: pytest.MonkeyPatch,
     ],
 )
 def test_addresses(endpoint: str, address: tuple[str, int]) -> None:
-    assert imds._address(endpoint) == address
+    assert imds._parse_endpoint(endpoint) == address
 
 
 @pytest.mark.parametrize(
@@ -281,7 +282,7 @@ def test_addresses(endpoint: str, address: tuple[str, int]) -> None:
 )
 def test_endpoints_that_cannot_be(endpoint: str) -> None:
     with pytest.raises(SettingsError, match=r"aws\.metadata_endpoint"):
-        Imds(endpoint)
+        ImdsClient(endpoint)
 
 
 def test_nothing_dear_is_imported() -> None:

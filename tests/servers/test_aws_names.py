@@ -8,7 +8,7 @@ from moto.iam.models import iam_backends
 from tests.lab.aws import node
 from tests.lab.iam import ACCOUNT, PARTITION
 from tests.lab.region import NAMES_POLICY
-from zkboot.aws.route53 import Route53
+from zkboot.aws.route53 import Route53MemberNames
 from zkboot.errors import UnknownFact
 from zkboot.settings.keys import Dns
 
@@ -25,7 +25,7 @@ def test_the_names_follow_the_members_and_others_names_stay() -> None:
             record = {"Name": name, "Type": "A", "TTL": 60, "ResourceRecords": [{"Value": "10.9.9.9"}]}
             changes = [{"Action": "CREATE", "ResourceRecordSet": record}]
             admin.change_resource_record_sets(HostedZoneId=zone, ChangeBatch={"Changes": changes})
-        names = Route53(found.settings._replace(dns=Dns(zone, NAME)))
+        names = Route53MemberNames(found.settings._replace(dns=Dns(zone, NAME)))
 
         def listed() -> dict[str, set[str]]:
             records = admin.list_resource_record_sets(HostedZoneId=zone)["ResourceRecordSets"]

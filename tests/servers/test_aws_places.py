@@ -11,8 +11,8 @@ from tests.lab import laptop, vault
 from tests.lab.aws import BUCKET, REGION, Node, in_pages_of, node
 from tests.lab.iam import ACCOUNT, OTHER_ADMIN_KEY
 from tests.lab.vault import VAULT
-from zkboot.aws import places
-from zkboot.aws.backups import S3Backups
+from zkboot.aws import backup_locations
+from zkboot.aws.backup_bucket import S3BackupStore
 from zkboot.backup.backup_location import BackupLocation, parse_location
 from zkboot.backup.restore_source import RestoreSource, parse_restore_source
 from zkboot.backup.store import ReadOnlyStore
@@ -38,7 +38,7 @@ def under(found: Node, name: str, **more: Any) -> Settings:
 
 def test_the_bucket_as_it_was(found: Node) -> None:
     settings = under(found, "was", bucket=VAULT)
-    store, prefix = S3Backups(settings), settings.backup.prefix
+    store, prefix = S3BackupStore(settings), settings.backup.prefix
     for name in ("changed", "deleted", "deleted before", "kept"):
         store.put(prefix + name, b"first")
     store.put(f"{prefix}changed", b"second")
@@ -50,8 +50,8 @@ def test_the_bucket_as_it_was(found: Node) -> None:
         store.put(prefix + name, b"wrong")
     store.delete(f"{prefix}deleted")
 
-    as_of = places.BucketAsOf(settings, then)
-    in_pages_of(as_of._s3, "ListObjectVersions", "MaxKeys", 2)
+    as_of = backup_locations.PointInTimeBucketReader(settings, then)
+    in_pages_of(as_of._s3_client, "ListObjectVersions", "MaxKeys", 2)
     assert as_of.get(f"{prefix}changed") == b"second" and as_of.get(f"{prefix}added") is None
     assert b"".join(as_of.read(f"{prefix}deleted")) == b"first"
     assert {prefix + name for name in ("changed", "deleted", "kept")} <= as_of.list(prefix).objects.keys()
@@ -60,23 +60,23 @@ def test_the_bucket_as_it_was(found: Node) -> None:
     with pytest.raises(DamagedData, match="added did not exist at"):
         b"".join(as_of.read(f"{prefix}added"))
     with pytest.raises(UsageError, match="is in the future"):
-        places.BucketAsOf(settings, then + 3600).list(prefix)
+        backup_locations.PointInTimeBucketReader(settings, then + 3600).list(prefix)
 
 
 def test_an_object_that_is_too_large_is_damaged(found: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     settings, key = under(found, "large", bucket=VAULT), "backups/zk/large/20261122T104700Z.manifest.json"
-    store = S3Backups(settings)
+    store = S3BackupStore(settings)
     store.put(key, bytes(101))
     written = store.list(key).objects[key]
     found.region.wait_until(lambda: store.list(key).listed_at > written, "S3's clock has gone on")
-    monkeypatch.setattr("zkboot.aws.backups.LARGEST_JSON", 100)
-    for reader in (store, places.BucketAsOf(settings, int(written) + 1)):
+    monkeypatch.setattr("zkboot.aws.backup_bucket.MAX_JSON_BYTES", 100)
+    for reader in (store, backup_locations.PointInTimeBucketReader(settings, int(written) + 1)):
         with pytest.raises(DamagedData, match="may have at most"):
             reader.get(key)
 
 
 def test_a_place_is_not_changed_even_by_a_writer(found: Node) -> None:
-    store = places.read_only(under(found, "read"), BackupLocation(VAULT, "backups/zk/read/")).store
+    store = backup_locations.open_read_only_repository(under(found, "read"), BackupLocation(VAULT, "backups/zk/read/")).store
     assert isinstance(store, ReadOnlyStore) and not store.list("backups/zk/read/").objects
     with pytest.raises(ZkbootError, match="changes nothing"):
         store.put("backups/zk/read/a", b"")
@@ -84,23 +84,26 @@ def test_a_place_is_not_changed_even_by_a_writer(found: Node) -> None:
 
 def test_hidden_backups_and_copies_are_traces(found: Node) -> None:
     settings = under(found, "traces", copy_bucket=VAULT)
-    first, second, key = S3Backups(settings), S3Backups.of_copies(settings), "backups/zk/traces/a"
-    assert second is not None and leftover_backups.describe_leftover_backups(places.buckets(settings), settings) == ""
+    first, second, key = S3BackupStore(settings), S3BackupStore.for_copy_bucket(settings), "backups/zk/traces/a"
+    assert (
+        second is not None
+        and leftover_backups.describe_leftover_backups(backup_locations.open_cluster_buckets(settings), settings) == ""
+    )
     second.put(key, b"")
     assert f"add `--from s3://{VAULT}/backups/zk/traces/`" in leftover_backups.describe_leftover_backups(
-        places.buckets(settings), settings
+        backup_locations.open_cluster_buckets(settings), settings
     )
     second.delete(key)
     assert f"add `--from s3://{VAULT}/backups/zk/traces/ --as-of TIME`" in leftover_backups.describe_leftover_backups(
-        places.buckets(settings), settings
+        backup_locations.open_cluster_buckets(settings), settings
     )
     first.put(key, b"")
     first.delete(key)
-    assert leftover_backups.describe_leftover_backups(places.buckets(settings), settings).startswith(
+    assert leftover_backups.describe_leftover_backups(backup_locations.open_cluster_buckets(settings), settings).startswith(
         f"a deleted backup under s3://{BUCKET}/backups/zk/traces/ ("
     )
     with found.region.deny("s3:ListBucketVersions"), pytest.raises(AccessDenied):
-        leftover_backups.describe_leftover_backups(places.buckets(settings), settings)
+        leftover_backups.describe_leftover_backups(backup_locations.open_cluster_buckets(settings), settings)
 
 
 def test_a_bucket_of_that_name_in_another_account_gets_nothing(found: Node) -> None:
@@ -109,7 +112,7 @@ def test_a_bucket_of_that_name_in_another_account_gets_nothing(found: Node) -> N
     stranger.create_bucket(Bucket=name)
     everything = {"Effect": "Allow", "Action": "s3:*", "Resource": f"arn:aws:s3:::{name}/*"}
     stranger.put_bucket_policy(Bucket=name, Policy=json.dumps({"Statement": [everything | {"Principal": "*"}]}))
-    store = S3Backups(under(found, "owner", bucket=name))
+    store = S3BackupStore(under(found, "owner", bucket=name))
     vault.grant(found.region, ROLE, [*vault.copying(), everything])
     store.put("a", b"")
     vault.grant(

@@ -11,9 +11,9 @@ import pytest
 from botocore.config import Config
 
 from tests.lab.imds import Imds
-from zkboot.aws.backups import S3Backups, of_second_bucket
-from zkboot.aws.segments import Segments
-from zkboot.aws.session import Clients, asking
+from zkboot.aws.backup_bucket import S3BackupStore, derive_copy_bucket_settings
+from zkboot.aws.segment_bucket import S3SegmentStore
+from zkboot.aws.session import ClientCache, translate_aws_errors
 from zkboot.errors import UnknownFact
 from zkboot.settings.keys import Aws, Backup, Settings
 
@@ -55,24 +55,24 @@ def proxy(monkeypatch: pytest.MonkeyPatch) -> Iterator[tuple[str, list[str]]]:
 @pytest.mark.parametrize("region", ["us-east-1", REGION])
 def test_every_client_asks_the_proxy_for_a_host_that_the_manual_lists(region: str, proxy: tuple[str, list[str]]) -> None:
     url, requests = proxy
-    clients = Clients(Aws("orders", region=region, proxy=url), more=ONCE)
+    clients = ClientCache(Aws("orders", region=region, proxy=url), config_overrides=ONCE)
     for service, (call, arguments) in CALLS.items():
-        with pytest.raises(UnknownFact, match=REFUSED), asking(call, service):
-            getattr(clients.client(service), call)(**arguments)
+        with pytest.raises(UnknownFact, match=REFUSED), translate_aws_errors(call, service):
+            getattr(clients.get_client(service), call)(**arguments)
     regional = {f"{name}.{region}.amazonaws.com" for name in ("orders.s3", "ec2", "autoscaling", "ssm", "logs")}
     assert hosts(requests) == {*regional, "route53.amazonaws.com"}
 
 
-@pytest.mark.parametrize("kind", [S3Backups, Segments])
+@pytest.mark.parametrize("kind", [S3BackupStore, S3SegmentStore])
 def test_each_bucket_is_called_by_the_name_of_its_own_region(
-    kind: type[S3Backups | Segments], proxy: tuple[str, list[str]], monkeypatch: pytest.MonkeyPatch
+    kind: type[S3BackupStore | S3SegmentStore], proxy: tuple[str, list[str]], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     url, requests = proxy
     monkeypatch.setattr("botocore.retries.standard.ExponentialBackoff.delay_amount", lambda *_: 0)
     monkeypatch.setenv("AWS_S3_US_EAST_1_REGIONAL_ENDPOINT", "legacy")
     settings = Settings("orders", Aws("orders", region=REGION, proxy=url))
     copies = (settings._replace(backup=Backup(copy_bucket=name, copy_region="us-east-1")) for name in ("copies", "with.dot"))
-    for each in (settings, *map(of_second_bucket, copies)):
+    for each in (settings, *map(derive_copy_bucket_settings, copies)):
         with pytest.raises(UnknownFact, match=REFUSED):
             kind(each).put("key", b"")
     assert hosts(requests) == {f"{name}.amazonaws.com" for name in (f"orders.s3.{REGION}", "copies.s3.us-east-1", "s3.us-east-1")}
@@ -85,10 +85,10 @@ def hosts(requests: list[str]) -> set[str]:
 def test_a_proxy_that_does_not_answer_gives_the_same_sentence_each_time(proxy: tuple[str, list[str]]) -> None:
     with socket.create_server(("127.0.0.1", 0)) as server:
         closed = f"http://127.0.0.1:{server.getsockname()[1]}"
-    client = Clients(Aws("orders", region=REGION, proxy=closed), more=ONCE).client("s3")
+    client = ClientCache(Aws("orders", region=REGION, proxy=closed), config_overrides=ONCE).get_client("s3")
     said = set()
     for _ in range(2):
-        with pytest.raises(UnknownFact) as error, asking("s3:ListBucket", "s3://orders/"):
+        with pytest.raises(UnknownFact) as error, translate_aws_errors("s3:ListBucket", "s3://orders/"):
             client.list_objects_v2(Bucket="orders")
         said.add(str(error.value))
     (sentence,) = said
@@ -106,7 +106,7 @@ def test_the_metadata_service_is_never_asked_through_the_proxy_of_the_environmen
     role = {"AccessKeyId": "ASIAEXAMPLE", "SecretAccessKey": "example", "Token": "token", "Expiration": "2100-01-01T00:00:00Z"}
     metadata = Imds("127.0.0.1", 0, lambda: {"/latest/meta-data/iam/security-credentials/node": json.dumps(role)})
     try:
-        s3 = Clients(Aws("orders", region=REGION, metadata_endpoint=metadata.url)).client("s3")
+        s3 = ClientCache(Aws("orders", region=REGION, metadata_endpoint=metadata.url)).get_client("s3")
         signed = s3.generate_presigned_url("get_object", {"Bucket": "orders", "Key": "key"})
     finally:
         metadata.close()
@@ -117,6 +117,6 @@ def test_the_metadata_service_is_never_asked_through_the_proxy_of_the_environmen
 def test_the_systems_authorities_are_trusted_unless_the_operator_names_others(
     own: str, proxy: tuple[str, list[str]], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    monkeypatch.setattr("zkboot.aws.proxy.AUTHORITIES", str(tmp_path))
+    monkeypatch.setattr("zkboot.aws.proxy.SYSTEM_CA_BUNDLE", str(tmp_path))
     monkeypatch.setenv("AWS_CA_BUNDLE", own)
-    assert Clients(Aws("orders", region=REGION)).client("s3")._endpoint.http_session._verify == (own or str(tmp_path))
+    assert ClientCache(Aws("orders", region=REGION)).get_client("s3")._endpoint.http_session._verify == (own or str(tmp_path))

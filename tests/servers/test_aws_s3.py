@@ -10,7 +10,7 @@ from tests.lab import faults
 from tests.lab.aws import BUCKET, CLUSTER, Node, cut_short, garbled, in_pages_of, node, settings_of
 from tests.lab.region import Metadata
 from zkboot.aws import credentials, session
-from zkboot.aws.s3 import S3Store
+from zkboot.aws.s3_store import S3Store
 from zkboot.errors import StaleState, UnknownFact
 
 
@@ -58,18 +58,18 @@ def bench(shared: Node, request: pytest.FixtureRequest) -> Iterator[Bench]:
 @pytest.fixture
 def impatient(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     """Use clients with short timeouts and only one attempt."""
-    monkeypatch.setattr(session, "READ_TIMEOUT", 2.0)
-    monkeypatch.setattr(session, "CONNECT_TIMEOUT", 2.0)
-    monkeypatch.setattr(session, "ATTEMPTS", 1)
+    monkeypatch.setattr(session, "READ_TIMEOUT_SECONDS", 2.0)
+    monkeypatch.setattr(session, "CONNECT_TIMEOUT_SECONDS", 2.0)
+    monkeypatch.setattr(session, "MAX_ATTEMPTS", 1)
     yield
 
 
 def anew(found: Node, **changes: str) -> S3Store:
     """Return a store with new clients and the same settings, except for `changes`."""
     settings = found.settings._replace(aws=found.settings.aws._replace(**changes))
-    credentials.forget()
+    credentials.clear_credentials_cache()
     store = S3Store(settings)
-    store._clients = session.Clients(settings.aws)
+    store._clients = session.ClientCache(settings.aws)
     return store
 
 
@@ -127,7 +127,7 @@ def test_a_conflict_is_sent_again(bench: Bench) -> None:
 
 
 def test_conflicts_without_end_are_unknown(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("zkboot.aws.s3.CONFLICT_PAUSES", (0.01, 0.01))
+    monkeypatch.setattr("zkboot.aws.s3_store.CONFLICT_BACKOFF_SECONDS", (0.01, 0.01))
     bench.node.fault(faults.conflict, "s3:PutObject")
     with pytest.raises(UnknownFact, match=r"s3:PutObject on .*ConditionalRequestConflict"):
         bench.store.put(bench.key, b"one", None)
@@ -150,7 +150,7 @@ def test_a_listing_has_every_page(bench: Bench) -> None:
         for number in range(7)
     }
     store = anew(bench.node)
-    in_pages_of(store._s3, "ListObjectsV2", "MaxKeys", 3)
+    in_pages_of(store._s3_client, "ListObjectsV2", "MaxKeys", 3)
     before = bench.node.calls("s3:ListBucket")
     assert {entry.key: entry.etag for entry in store.list(bench.prefix)} == etags
     assert bench.node.calls("s3:ListBucket") - before == 3
@@ -164,7 +164,7 @@ def test_a_page_that_fails_makes_the_listing_unknown(bench: Bench) -> None:
     for number in range(4):
         bench.store.put(f"{bench.prefix}{number}.json", b"", None)
     store = anew(bench.node)
-    in_pages_of(store._s3, "ListObjectsV2", "MaxKeys", 3)
+    in_pages_of(store._s3_client, "ListObjectsV2", "MaxKeys", 3)
     second_page = faults.Fault(
         faults.deny, (), "s3:ListBucket", only=lambda environ: "continuation-token" in environ["QUERY_STRING"]
     )
@@ -220,7 +220,7 @@ def test_a_call_is_tried_three_times(bench: Bench) -> None:
     fault = bench.node.fault(faults.throttle, "s3:GetObject")
     with pytest.raises(UnknownFact, match="AWS limits the rate of calls"):
         bench.store.get(bench.key)
-    assert fault.met == session.ATTEMPTS == 3
+    assert fault.met == session.MAX_ATTEMPTS == 3
 
 
 @pytest.mark.parametrize("action", CALLS)
@@ -319,7 +319,7 @@ def test_credentials_come_from_the_metadata_service_of_the_settings(bench: Bench
 
 
 def test_without_credentials_the_message_says_what_to_do(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(session, "ATTEMPTS", 1)
+    monkeypatch.setattr(session, "MAX_ATTEMPTS", 1)
     store = anew(bench.node, metadata_endpoint="http://127.0.0.1:9")
     with pytest.raises(UnknownFact, match=r"s3:GetObject on .*attach the instance role"):
         store.get(bench.key)
@@ -347,7 +347,7 @@ def test_credentials_that_aws_does_not_take(bench: Bench, monkeypatch: pytest.Mo
 
 
 def test_the_region_is_asked_for_where_it_is_not_set(bench: Bench) -> None:
-    assert anew(bench.node, region="")._s3.meta.region_name == "eu-west-1"
+    assert anew(bench.node, region="")._s3_client.meta.region_name == "eu-west-1"
 
 
 def test_a_region_that_cannot_be_learned_is_unknown() -> None:
@@ -358,4 +358,4 @@ def test_a_region_that_cannot_be_learned_is_unknown() -> None:
 
 def test_clients_are_shared_by_who_has_the_same_settings(bench: Bench) -> None:
     other: Any = S3Store(bench.node.settings)
-    assert other._s3 is bench.store._s3
+    assert other._s3 is bench.store._s3_client

@@ -10,7 +10,7 @@ import pytest
 from tests.lab.ensemble import client
 from tests.lab.servers import DEADLINE, Machine, machines, new_address, wait_for
 from zkboot.host import localhost
-from zkboot.monitoring import figures
+from zkboot.monitoring import metrics_collector
 from zkboot.zookeeper.protocol import four_letter_words
 
 PORT = 2181
@@ -36,9 +36,9 @@ def said(address: str) -> bytes:
 
 
 def test_the_server_answers_at_localhost_too(machine: Machine) -> None:
-    here, endpoint = new_address(), localhost.own_endpoint(str(machine.conf))
+    here, endpoint = new_address(), localhost.read_local_server_endpoint(str(machine.conf))
     assert endpoint == (machine.address, PORT)
-    Thread(target=asyncio.run, args=[localhost.serve(*endpoint, (here,))], daemon=True).start()
+    Thread(target=asyncio.run, args=[localhost.forward_loopback_to_server(*endpoint, (here,))], daemon=True).start()
     assert b"Mode: leader" in wait_for("an answer at localhost", lambda: said(here))
     with client(here, DEADLINE, PORT) as zk:
         zk.create("/large", b"x" * 900_000)
@@ -46,7 +46,7 @@ def test_the_server_answers_at_localhost_too(machine: Machine) -> None:
 
 
 def test_a_server_that_listens_at_localhost_itself_keeps_it(machine: Machine) -> None:
-    asyncio.run(asyncio.wait_for(localhost.serve(machine.address, PORT, (machine.address,)), 60))
+    asyncio.run(asyncio.wait_for(localhost.forward_loopback_to_server(machine.address, PORT, (machine.address,)), 60))
     assert b"Mode: leader" in said(machine.address)
 
 
@@ -60,7 +60,9 @@ def test_a_limit_that_clients_reach_is_counted(machine: Machine) -> None:
     endpoint = machine.address, PORT
 
     def measured() -> float | None:
-        return dict(figures.measure(machine.settings, figures.HEALTHY, machine.address))["ConnectionsRefused"]
+        return dict(metrics_collector.collect_metrics(machine.settings, metrics_collector.HEALTHY_OUTCOME, machine.address))[
+            "ConnectionsRefused"
+        ]
 
     answer = four_letter_words.send_word(b"mntr", [endpoint], 10)[endpoint]
     assert four_letter_words.REJECTED_CONNECTIONS_METRIC in four_letter_words.parse_mntr(answer or ""), (

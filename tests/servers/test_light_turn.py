@@ -18,9 +18,9 @@ from tests.lab.imds import Imds
 from tests.lab.servers import DEADLINE, new_address
 from tests.lab.settings import zookeeper_home
 from tests.lab.zk_data import LARGE_TREE, large_tree, write_snapshot
-from zkboot.host.clock import NodeClock
+from zkboot.host.clock import SystemClock
 from zkboot.model import Mode
-from zkboot.monitoring import figures
+from zkboot.monitoring import metrics_collector
 from zkboot.settings import loading
 from zkboot.zookeeper.config import dynamic_config
 from zkboot.zookeeper.data.snapshot_verifier import SnapshotVerifier
@@ -99,7 +99,7 @@ class Node:
         )
         (root / "data/myid").write_text("1")
         self.leave("data/zkboot.json", schema=1, cluster_id="c", generation=1, server_id=1, seeded=True)
-        clock = NodeClock()
+        clock = SystemClock()
         notes = {"created": 1, "generation": 1, "let_in": True, "healthy": True, "server_id": 1, "address": self.address}
         self.leave("state/state.json", boot=clock.boot_id(), audited=clock.monotonic(), **notes)
 
@@ -195,9 +195,9 @@ def test_a_healthy_node_needs_no_aws_and_no_dear_import(node: Node, tree: dict[s
     assert node.recover()[:2] == (False, "")
     tree[STATE] = "InService"
     assert node.recover()[0]
-    node.leave("state/state.json", audited=NodeClock().monotonic() - 601)
+    node.leave("state/state.json", audited=SystemClock().monotonic() - 601)
     assert node.recover()[:2] == (False, "")
-    node.leave("state/state.json", audited=NodeClock().monotonic())
+    node.leave("state/state.json", audited=SystemClock().monotonic())
     assert node.recover()[0]
     node.leave("state/state.json", version=node.version() + 1)
     assert node.recover()[:2] == (False, "")
@@ -273,8 +273,8 @@ def test_a_server_with_prometheus_metrics_is_seen_to_lead_and_tells_the_same_fig
         assert "\nquorum_size 1.0\n" in answer.read().decode()
     with client(node.address) as session:
         session.set("/zookeeper/quota", b"")
-    settings = loading.load(str(node.config), {"node.run_dir": f"{tmp_path}/run"})
-    told = dict(figures.measure(settings, figures.HEALTHY, node.address))
+    settings = loading.load_settings(str(node.config), {"node.run_dir": f"{tmp_path}/run"})
+    told = dict(metrics_collector.collect_metrics(settings, metrics_collector.HEALTHY_OUTCOME, node.address))
     assert (told["Voters"], told["Tolerance"], told["Spares"]) == (1, 0, 0)
     assert told["Latency"] is not None
     assert 0 <= node.ask().snapshot_seconds < DEADLINE
@@ -282,10 +282,14 @@ def test_a_server_with_prometheus_metrics_is_seen_to_lead_and_tells_the_same_fig
 
 def test_a_server_that_serves_tells_of_no_quorum_where_the_turn_could_not_learn_of_one(node: Node) -> None:
     """A leader may go on leading without committing writes, and the alarm must notice this."""
-    loaded = loading.load(str(node.config))
+    loaded = loading.load_settings(str(node.config))
 
     def told(quorum: bool | None) -> dict[str, float | None]:
-        return dict(figures.measure(loaded, figures.Verdict(11, "wait", quorum, halted=False), node.address))
+        return dict(
+            metrics_collector.collect_metrics(
+                loaded, metrics_collector.CycleOutcome(11, "wait", quorum, halted=False), node.address
+            )
+        )
 
     assert told(None)["Voters"] == 1 and told(None)["Quorum"] is None
     assert told(False)["Quorum"] == 1, "it serves since"

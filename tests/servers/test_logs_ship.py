@@ -17,8 +17,8 @@ from tests.lab.errors import NotPossibleHere
 from tests.lab.faults import Answer, Fault
 from tests.lab.iam import Call
 from tests.lab.journal import Journald
-from zkboot.aws.logs import LogGroup
-from zkboot.monitoring.logs.batches import Event
+from zkboot.aws.cloudwatch_logs import LogGroup
+from zkboot.monitoring.logs.batches import LogEvent
 
 GROUP = f"/zkboot/{CLUSTER}"
 
@@ -189,10 +189,10 @@ def test_what_was_never_shipped_goes_when_the_group_is_made(found: Node, journal
 def test_an_event_that_is_refused_holds_nothing_back(found: Node) -> None:
     now = int(time.time() * 1000)
     group = LogGroup(found.settings.aws, GROUP)
-    backwards = [Event(now - second * 1000, f"{second} s ago") for second in range(4)]
-    assert group.put("s", backwards) == 0, "each half alone is in order, in the end"
-    old = Event(now - 15 * 86400 * 1000, "a fortnight ago")
-    assert group.put("s", [old, Event(now, "now")]) <= 1
+    backwards = [LogEvent(now - second * 1000, f"{second} s ago") for second in range(4)]
+    assert group.put_events("s", backwards) == 0, "each half alone is in order, in the end"
+    old = LogEvent(now - 15 * 86400 * 1000, "a fortnight ago")
+    assert group.put_events("s", [old, LogEvent(now, "now")]) <= 1
     assert len(streams(found)["s"]) == 5
 
 
@@ -206,7 +206,7 @@ def test_metrics_are_sent_as_metrics(found: Node) -> None:
     with found.fault(carried_out, "logs:PutLogEvents") as seen:
         seen.only = lambda environ: formats.append(environ.get("HTTP_X_AMZN_LOGS_FORMAT")) or True
         for stream in ("i-1/metrics", "i-1/zookeeper"):
-            group.put(stream, [Event(int(time.time() * 1000), "{}")])
+            group.put_events(stream, [LogEvent(int(time.time() * 1000), "{}")])
     assert formats[0] == "json/emf" and formats[-1] is None
 
 

@@ -13,7 +13,7 @@ import pytest
 
 from tests.lab.aws import CLUSTER, REGION, Node, in_pages_of, node
 from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET
-from zkboot.aws.logs import LogGroup
+from zkboot.aws.cloudwatch_logs import LogGroup
 from zkboot.remote import progress
 from zkboot.remote.request import Request
 
@@ -87,7 +87,7 @@ def test_pages_are_read_as_they_are_asked_for(found: Node) -> None:
     group = LogGroup(found.settings.aws, GROUP)
     in_pages_of(found.client("logs"), "FilterLogEvents", "limit", 7)
     before = found.calls("logs:FilterLogEvents")
-    story = group.read(0, None, "")
+    story = group.read_events(0, None, "")
     messages = [next(story).message for _ in range(8)]
     assert messages[0] == "long ago" and found.calls("logs:FilterLogEvents") == before + 2
     assert len(messages) + len(list(story)) == 181

@@ -18,7 +18,7 @@ from tests.lab.machines import CHECKOUT
 from tests.lab.manual import code_blocks
 from tests.lab.servers import Machine, machines
 from zkboot.cli import status
-from zkboot.monitoring import figures, prometheus
+from zkboot.monitoring import metrics_collector, prometheus
 from zkboot.monitoring.metrics import METRICS
 
 # zkboot has these figures only after a backup.
@@ -39,12 +39,12 @@ def machine(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
     with machines(tmp_path_factory.mktemp("machine"), 1, metrics_port=own_port_pair()) as (one,):
         one.create()
         (one.root / "state/state.json").write_text(json.dumps({"me": ["i-1", one.address]}))
-        page = prometheus.server(one.settings)
+        page = prometheus.create_http_server(one.settings)
         thread = threading.Thread(target=page.serve_forever)
         thread.start()
         with client(one.address) as session:
             session.create("/a", b"")
-        figures.write(one.settings, figures.HEALTHY)
+        metrics_collector.publish_metrics(one.settings, metrics_collector.HEALTHY_OUTCOME)
         yield one
         page.shutdown()
         page.server_close()
@@ -84,14 +84,16 @@ def test_a_port_that_another_program_has_is_named(tmp_path: Path, monkeypatch: p
 
 def test_old_figures_are_not_shown(machine: Machine) -> None:
     """If zkboot hangs, its last figures would say for ever that all is well."""
-    path = Path(figures.last(machine.settings))
+    path = Path(metrics_collector.get_latest_metrics_path(machine.settings))
     fresh = path.read_text()
     told = json.loads(fresh)
     told["_aws"]["Timestamp"] -= 600_000
     path.write_text(json.dumps(told))
     found = scrape(machine)
     path.write_text(fresh)
-    assert {name for name in found if name.startswith("zkboot")} == {prometheus.WRITTEN} and found["quorum_size"] == 1
+    assert {name for name in found if name.startswith("zkboot")} == {prometheus.TIMESTAMP_METRIC_NAME} and found[
+        "quorum_size"
+    ] == 1
 
 
 def test_zkboot_reads_the_decimal_numbers_of_this_provider(machine: Machine) -> None:
@@ -116,7 +118,7 @@ def test_each_query_of_the_dashboard_names_a_metric_of_the_page(machine: Machine
 def test_each_alert_names_metrics_of_zkboots() -> None:
     (group,) = yaml.safe_load((CHECKOUT / "docs/alerts.yml").read_text())["groups"]
     asked = {name for rule in group["rules"] for name in re.findall(r"zkboot_\w+", rule["expr"])}
-    assert len(asked) >= 8 and asked <= {prometheus.WRITTEN, *map(prometheus.name_of, METRICS)}
+    assert len(asked) >= 8 and asked <= {prometheus.TIMESTAMP_METRIC_NAME, *map(prometheus.to_prometheus_name, METRICS)}
 
 
 def test_cloudwatchs_agent_finds_each_metric_that_the_docs_name(machine: Machine) -> None:

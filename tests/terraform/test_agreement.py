@@ -24,13 +24,13 @@ from tests.lab.full.apply import SCALE
 from tests.lab.iam import ACCOUNT, PARTITION
 from tests.lab.manual import code_blocks, code_lines
 from tests.lab.terraform import CHECKOUT, MODULE, OBJECTS, as_text, blocks, local_values, read, resources
-from zkboot.aws.imds import GROUP_TAG, OBSERVERS
+from zkboot.aws.imds import GROUP_NAME_TAG, OBSERVER_GROUP_SUFFIX
 from zkboot.monitoring import metrics
 from zkboot.record import store
 from zkboot.remote import discovery
 from zkboot.settings import loading
-from zkboot.settings.forms import NAME
 from zkboot.settings.keys import KEYS, Ensemble, Settings
+from zkboot.settings.string_formats import CLUSTER_NAME
 from zkboot.stream import segments
 from zkboot.upkeep.lease import lease_key
 
@@ -64,7 +64,7 @@ def on_the_node(planned: dict[str, dict[str, Any]], tmp_path_factory: pytest.Tem
     user_data = yaml.safe_load(base64.b64decode(planned["aws_launch_template.this"]["user_data"]))
     path: Path = tmp_path_factory.mktemp("node") / "zkboot.toml"
     path.write_bytes(base64.b64decode(user_data["write_files"][0]["content"]))
-    return loading.load(str(path))
+    return loading.load_settings(str(path))
 
 
 def test_zkboot_takes_the_settings_as_they_are_meant(planned: dict[str, dict[str, Any]], on_the_node: Settings) -> None:
@@ -82,7 +82,9 @@ def test_an_operators_machine_gets_the_settings_of_the_nodes(planned: dict[str, 
     stack = json.loads(planned["aws_ssm_parameter.stack"]["value"])
     given = {name: stack[section].get(key) for name in discovery.SHARED for section, key in [name.split(".")]}
     assert [name for name, value in given.items() if value is None and not name.startswith("backup.")] == []
-    remote = loading.load(os.devnull, {"cluster": CLUSTER} | {name: str(value) for name, value in given.items() if value})
+    remote = loading.load_settings(
+        os.devnull, {"cluster": CLUSTER} | {name: str(value) for name, value in given.items() if value}
+    )
     assert attrgetter(*discovery.SHARED)(remote) == attrgetter(*discovery.SHARED)(on_the_node)
     assert "preAllocSize" not in str(stack)
 
@@ -135,7 +137,7 @@ def test_a_clusters_name_is_what_zkboot_takes() -> None:
     pattern = re.search(r'regex\("([^"]+)"', dict(blocks("variable"))["cluster"]["validation"][0]["condition"])
     assert pattern
     for name in ("a", "a" * 40, "a" * 41, "", "orders-2", "-", "Orders", "a_b", "a.b", "a b", "ä"):
-        assert bool(re.fullmatch(pattern[1].strip("^$"), name)) == NAME.fits(name), name
+        assert bool(re.fullmatch(pattern[1].strip("^$"), name)) == CLUSTER_NAME.matches(name), name
 
 
 # --- prefixes, parameters, groups
@@ -184,7 +186,7 @@ def test_the_policy_reaches_the_log_group_and_the_group_that_are_made(planned: d
     assert logs.endswith(f":log-group:{planned['aws_cloudwatch_log_group.this']['name']}:*")
     ((group, observers),) = allowed("autoscaling:CompleteLifecycleAction")
     assert group.endswith(f"/{planned['aws_autoscaling_group.this']['name']}")
-    assert observers == f"{group}{OBSERVERS}"
+    assert observers == f"{group}{OBSERVER_GROUP_SUFFIX}"
 
 
 def test_no_lifecycle_rule_reaches_the_record() -> None:
@@ -204,7 +206,7 @@ def test_no_lifecycle_rule_reaches_the_record() -> None:
 def test_instances_show_the_tag_that_names_their_group(planned: dict[str, dict[str, Any]]) -> None:
     assert planned["aws_launch_template.this"]["metadata_options"][0]["instance_metadata_tags"] == "enabled"
     addresses = dict(blocks("output"))["commands"]["value"]["addresses"]
-    assert f"Name=tag:{GROUP_TAG},Values=${{local.name}}" in addresses
+    assert f"Name=tag:{GROUP_NAME_TAG},Values=${{local.name}}" in addresses
 
 
 def test_the_first_apply_of_the_readme_lets_clients_and_operators_in() -> None:
@@ -244,7 +246,7 @@ def test_the_output_and_the_documentation_scale_by_the_same_command() -> None:
 def test_the_alarms_watch_what_zkboot_measures(planned: dict[str, dict[str, Any]]) -> None:
     made = [body for address, body in planned.items() if address.startswith(f"{ALARM}.ensemble")]
     assert {alarm["namespace"] for alarm in made} == {metrics.NAMESPACE}
-    assert [alarm["dimensions"] for alarm in made] == [{metrics.DIMENSION: CLUSTER}] * len(made)
+    assert [alarm["dimensions"] for alarm in made] == [{metrics.CLUSTER_DIMENSION: CLUSTER}] * len(made)
     assert {alarm["metric_name"] for alarm in made} <= metrics.METRICS.keys()
     assert len({alarm["metric_name"] for alarm in made}) == len(made)
 
@@ -262,7 +264,7 @@ def test_the_dashboard_shows_what_is_measured(planned: dict[str, dict[str, Any]]
     for metric in (metric for widget in widgets for metric in widget["properties"]["metrics"]):
         if isinstance(metric[0], dict):
             (found,) = re.findall(r"\{(\w+),Cluster,Instance\} Cluster=\"orders\" MetricName=\"(\w+)\"", metric[0]["expression"])
-            assert metrics.METRICS[found[1]].each, found
+            assert metrics.METRICS[found[1]].per_instance, found
             asked.add(found)
         else:
             asked.add(tuple(metric[:2]))
@@ -277,14 +279,14 @@ def test_a_healthy_ensemble_rings_nothing_however_seldom_it_looks(interval: int)
     minutes: list[list[dict[str, object]]] = [[] for _ in range(300)]
     for member in range(3):
         for second in range(10 * member, 60 * len(minutes), interval):
-            minutes[second // 60].append(metrics.document(CLUSTER, f"i-{member}", second, well, {}))
+            minutes[second // 60].append(metrics.build_emf_document(CLUSTER, f"i-{member}", second, well, {}))
     for alarm in alarms(interval).values():
         assert [now for now in range(alarm.minutes, len(minutes)) if alarm.rings(CLUSTER, minutes[:now])] == [], alarm
 
 
 def test_it_rings_when_no_member_sends_the_stream() -> None:
     def told(*ages: int) -> list[dict[str, object]]:
-        return [metrics.document(CLUSTER, f"i-{age}", 0, {"StreamAge": age}, {}) for age in ages]
+        return [metrics.build_emf_document(CLUSTER, f"i-{age}", 0, {"StreamAge": age}, {}) for age in ages]
 
     alarm = alarms(60)["stream-interrupted"]
     assert alarm.rings(CLUSTER, [told(301, 90_000)] * alarm.minutes)

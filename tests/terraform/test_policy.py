@@ -14,12 +14,12 @@ from tests.lab.aws import BUCKET, CLUSTER, REGION, Node, node
 from tests.lab.iam import ACCOUNT, PARTITION
 from tests.lab.region import POLICY
 from zkboot.aws import session
-from zkboot.aws.backups import S3Backups
-from zkboot.aws.group import node_metadata
-from zkboot.aws.logs import LogGroup
-from zkboot.aws.places import Versions
+from zkboot.aws.auto_scaling import create_metadata_client
+from zkboot.aws.backup_bucket import S3BackupStore
+from zkboot.aws.backup_locations import VersionedBucket
+from zkboot.aws.cloudwatch_logs import LogGroup
 from zkboot.errors import UnknownFact
-from zkboot.monitoring.logs.batches import Event
+from zkboot.monitoring.logs.batches import LogEvent
 from zkboot.record import store as record
 
 WORDS = {
@@ -87,30 +87,30 @@ def sees_what_is_there_and_what_is_not(found: Node) -> None:
     assert found.store.get(record.report_key(CLUSTER, "i-never-was")) is None
     found.store.list(f"control/{CLUSTER}/reports/")
     found.store.list(f"backups/{CLUSTER}/")
-    Versions(found.settings).has_any(f"backups/{CLUSTER}/")
+    VersionedBucket(found.settings).has_readable_version(f"backups/{CLUSTER}/")
 
 
 def backs_up(found: Node) -> None:
-    copies_into(S3Backups(found.settings), f"backups/{CLUSTER}/{time.monotonic_ns()}")
+    copies_into(S3BackupStore(found.settings), f"backups/{CLUSTER}/{time.monotonic_ns()}")
 
 
-def copies_into(store: S3Backups, key: str) -> None:
+def copies_into(store: S3BackupStore, key: str) -> None:
     """Make a backup, read it, mark it and delete it, as copy, verification, drill, restore and prune do."""
     upload = store.upload(key, 1)
     upload.send(b"x")
     upload.complete()
     assert b"".join(store.read(key)) == b"x"
-    version = store._s3.head_object(Bucket=store.bucket, Key=key).get("VersionId", "null")
-    store._s3.get_object(Bucket=store.bucket, Key=key, VersionId=version)
+    version = store._s3_client.head_object(Bucket=store.bucket, Key=key).get("VersionId", "null")
+    store._s3_client.get_object(Bucket=store.bucket, Key=key, VersionId=version)
     store.upload(key, 1).abort()
     store.delete(key)
 
 
 def aborts_what_was_left(found: Node) -> None:
-    aborts_in(S3Backups(found.settings), f"backups/{CLUSTER}/")
+    aborts_in(S3BackupStore(found.settings), f"backups/{CLUSTER}/")
 
 
-def aborts_in(store: S3Backups, prefix: str) -> None:
+def aborts_in(store: S3BackupStore, prefix: str) -> None:
     store.upload(f"{prefix}20261122T000000Z.tar.gz", 1)
     assert store.abort_unfinished(f"{prefix}20261122T000000Z.tar.gz") >= 1
 
@@ -126,7 +126,7 @@ def sees_the_group(found: Node) -> None:
     assert found.autoscaling.describe_group(frozenset()).desired == 1
     assert found.autoscaling.get_launch_failure_reason() == ""
     assert found.autoscaling.get_hook_wait_period("zkboot-launch")
-    assert node_metadata(found.settings)._group_of(found.machine.instance_id) == "zk"
+    assert create_metadata_client(found.settings)._find_group_name(found.machine.instance_id) == "zk"
 
 
 def completes_its_hooks(found: Node) -> None:
@@ -142,8 +142,8 @@ def sets_its_health(found: Node) -> None:
 def writes_its_log_and_reads_it(found: Node) -> None:
     stream = f"{found.machine.instance_id}/{time.monotonic_ns()}"
     group, now = LogGroup(found.settings.aws, LOG_GROUP), int(time.time() * 1000)
-    assert group.put(stream, [Event(now, "healthy")]) == 0
-    assert stream in [told.stream for told in group.read(now, None, stream)]
+    assert group.put_events(stream, [LogEvent(now, "healthy")]) == 0
+    assert stream in [told.stream for told in group.read_events(now, None, stream)]
 
 
 def cannot_overwrite_its_secret(found: Node) -> None:
@@ -217,11 +217,11 @@ def elsewhere(found: Node, planned: dict[str, dict[str, Any]]) -> Iterator[list[
 
 
 def keeps_copies(found: Node) -> None:
-    second = S3Backups.of_copies(found.settings._replace(backup=found.settings.backup._replace(copy_bucket=COPIES)))
+    second = S3BackupStore.for_copy_bucket(found.settings._replace(backup=found.settings.backup._replace(copy_bucket=COPIES)))
     assert second is not None
     copies_into(second, f"{PREFIX}{time.monotonic_ns()}")
     second.list(PREFIX)
-    second._s3.list_object_versions(Bucket=COPIES, Prefix=PREFIX)
+    second._s3_client.list_object_versions(Bucket=COPIES, Prefix=PREFIX)
     aborts_in(second, PREFIX)
 
 
@@ -279,7 +279,7 @@ def test_what_is_forbidden_is_denied(found: Node, deed: str) -> None:
     service, call, parameters = FORBIDDEN[deed]
     whom = {"s3": {"Bucket": BUCKET}, "autoscaling": {"AutoScalingGroupName": "zk"}}.get(service, {})
     with pytest.raises(ClientError, match=DENIED):
-        getattr(session.Clients(found.settings.aws).client(service), call)(**whom, **parameters)
+        getattr(session.ClientCache(found.settings.aws).get_client(service), call)(**whom, **parameters)
 
 
 def test_the_hooks_of_another_group_are_not_completed(found: Node) -> None:

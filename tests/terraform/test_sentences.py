@@ -7,7 +7,7 @@ import pytest
 
 from tests.lab.terraform import Stack
 from tests.terraform.plans import Outcome, plans
-from zkboot.settings import problems
+from zkboot.settings import validation
 from zkboot.settings.keys import Aws, Settings, Zookeeper
 
 # The plan refuses these as the node does. They are sorted by name, as in Terraform.
@@ -81,8 +81,8 @@ override_data {
 def on_the_node() -> list[str]:
     """Return zkboot's own sentences about these settings."""
     settings = Settings("orders", Aws("bucket"), zookeeper=Zookeeper(heap="512m", jvm_flags=tuple(FLAGS), extra=EXTRA))
-    of_extra = [f"{name}: {why}" for name, why in problems.of_extra(EXTRA, settings)]
-    return of_extra + [f"zookeeper.jvm_flags: {why}" for why in problems.of_flags(settings)]
+    of_extra = [f"{name}: {why}" for name, why in validation.find_extra_property_problems(EXTRA, settings)]
+    return of_extra + [f"zookeeper.jvm_flags: {why}" for why in validation.find_jvm_flag_problems(settings)]
 
 
 WRONG = {

@@ -93,7 +93,7 @@ def all_cases() -> Iterator[dict[str, Any]]:
 def node_refuses(settings: Mapping[str, Any], path: Path) -> bool:
     path.write_text(zkboot_toml(merged({"cluster": "orders", "aws": {"bucket": "orders"}}, settings)))
     try:
-        loading.load(str(path))
+        loading.load_settings(str(path))
     except SettingsError:
         return True
     return False

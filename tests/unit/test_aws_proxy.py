@@ -6,7 +6,7 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import pytest
 
-from zkboot.aws.session import Clients
+from zkboot.aws.session import ClientCache
 from zkboot.settings.keys import Aws
 
 
@@ -35,5 +35,5 @@ def proxy(monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
 
 def test_every_call_goes_through_the_proxy(proxy: str) -> None:
     aws = Aws("bucket", region="eu-west-1", endpoint_url="http://s3.invalid", proxy=proxy)
-    assert Clients(aws).client("s3").list_objects_v2(Bucket="bucket")["KeyCount"] == 0
+    assert ClientCache(aws).get_client("s3").list_objects_v2(Bucket="bucket")["KeyCount"] == 0
     assert Proxy.asked == ["http://s3.invalid/bucket?list-type=2&encoding-type=url"]

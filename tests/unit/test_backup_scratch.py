@@ -18,7 +18,7 @@ def test_if_zkboot_is_killed_its_scratch_server_ends_too(tmp_path: Path) -> None
     (tmp_path / "lib").mkdir()
     (tmp_path / "lib/zookeeper.jar").touch()
     node = Node(state_dir=f"{tmp_path}/state", java=f"{tmp_path}/java", zookeeper_home=str(tmp_path))
-    server = scratch_server.ScratchServer(Settings("test", Aws("bucket"), node=node), sizing.SMALLEST_HEAP)
+    server = scratch_server.ScratchServer(Settings("test", Aws("bucket"), node=node), sizing.MIN_HEAP_BYTES)
     runs = os.open(tmp_path / "runs", os.O_RDONLY | os.O_NONBLOCK)
     if (zkboot := os.fork()) == 0:
         os.environ["ZKBOOT"] = str(os.getpid())

@@ -20,7 +20,7 @@ from zkboot import __version__
 from zkboot.__main__ import main
 from zkboot.cli import boot_result, bucket, parser
 from zkboot.errors import Halted, UnknownFact, UsageError, ZkbootError
-from zkboot.host.clock import NodeClock
+from zkboot.host.clock import SystemClock
 from zkboot.legacy import commands as compat
 from zkboot.loop import cycle_commands
 from zkboot.loop.cycle import CycleResult
@@ -255,7 +255,7 @@ def test_the_boot_says_why_tls_is_off_unasked(
     flags: list[str], warned: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr(boot_result, "serving", lambda settings: "serving as leader")
-    monkeypatch.setattr("zkboot.host.timers.enable", lambda settings: ())
+    monkeypatch.setattr("zkboot.host.timers.enable_timers", lambda settings: ())
     assert main(["timers", "--set", f"node.conf_dir={tmp_path}/conf", *flags]) == 0
     assert ("WARNING: TLS is off, because" in capsys.readouterr().out) == warned
 
@@ -300,7 +300,7 @@ def test_config_shows_each_key_with_value_and_origin(settings_file: Path, capsys
 # --- one at a time
 
 
-class Resting(NodeClock):
+class Resting(SystemClock):
     """A clock whose time passes only in `sleep`."""
 
     def __init__(self) -> None:
@@ -315,17 +315,17 @@ class Resting(NodeClock):
 
 def test_a_second_zkboot_ends_at_once_or_waits_and_names_the_first(tmp_path: Path) -> None:
     said: list[str] = []
-    with hold_node_lock(str(tmp_path), 0, said.append, NodeClock()):
+    with hold_node_lock(str(tmp_path), 0, said.append, SystemClock()):
         with (
             pytest.raises(NodeLockBusy, match=rf"another zkboot \(pid {os.getpid()}\) is running") as busy,
-            hold_node_lock(str(tmp_path), 0, said.append, NodeClock()),
+            hold_node_lock(str(tmp_path), 0, said.append, SystemClock()),
         ):
             pass
         assert busy.value.exit_code == 3 and said == []
         with pytest.raises(NodeLockBusy), hold_node_lock(str(tmp_path), 0.1, said.append, Resting()):
             pass
         assert said == [f"waiting: another zkboot (pid {os.getpid()}) is running on this node"]
-    with hold_node_lock(str(tmp_path), 0, said.append, NodeClock()):
+    with hold_node_lock(str(tmp_path), 0, said.append, SystemClock()):
         pass
 
 
@@ -338,7 +338,7 @@ def test_recovery_gives_way_to_what_a_person_has_typed(tmp_path: Path, monkeypat
             seen.append(is_lock_awaited(str(tmp_path)))
 
     seen: list[bool] = []
-    with hold_node_lock(str(tmp_path), 0, print, NodeClock()):
+    with hold_node_lock(str(tmp_path), 0, print, SystemClock()):
         assert not is_lock_awaited(str(tmp_path))
         with pytest.raises(NodeLockBusy), hold_node_lock(str(tmp_path), 1, print, Watching()):
             pass
@@ -366,11 +366,11 @@ with node_lock({str(tmp_path)!r}, 0, print, NodeClock()):
     assert process.stdout is not None
     child = int(process.stdout.readline())
     try:
-        with pytest.raises(NodeLockBusy, match=f"pid {process.pid}"), hold_node_lock(str(tmp_path), 0, print, NodeClock()):
+        with pytest.raises(NodeLockBusy, match=f"pid {process.pid}"), hold_node_lock(str(tmp_path), 0, print, SystemClock()):
             pass
         process.kill()
         process.wait()
-        with hold_node_lock(str(tmp_path), 0, print, NodeClock()):
+        with hold_node_lock(str(tmp_path), 0, print, SystemClock()):
             pass
     finally:
         os.kill(child, signal.SIGKILL)
@@ -383,9 +383,9 @@ def test_a_lock_on_a_full_disk_is_held_all_the_same(tmp_path: Path, monkeypatch:
 
     monkeypatch.setattr(os, "pwrite", full)
     with (
-        hold_node_lock(str(tmp_path), 0, print, NodeClock()),
+        hold_node_lock(str(tmp_path), 0, print, SystemClock()),
         pytest.raises(NodeLockBusy, match="pid unknown"),
-        hold_node_lock(str(tmp_path), 0, print, NodeClock()),
+        hold_node_lock(str(tmp_path), 0, print, SystemClock()),
     ):
         pass
 
@@ -394,7 +394,7 @@ def test_a_lock_that_cannot_be_made_says_what_to_do(tmp_path: Path) -> None:
     (tmp_path / "file").touch()
     with (
         pytest.raises(ZkbootError, match="the node's lock cannot be opened: Not a directory; run zkboot as root"),
-        hold_node_lock(str(tmp_path / "file" / "state"), 0, print, NodeClock()),
+        hold_node_lock(str(tmp_path / "file" / "state"), 0, print, SystemClock()),
     ):
         pass
 

@@ -8,7 +8,7 @@ import pytest
 
 from tests.lab.situation import DATA, IDENTITY, INSTANCES, RECORD, SERVING, TURN
 from zkboot.errors import DamagedData, EndedBySignal, StaleState, UnknownFact
-from zkboot.host.clock import NodeClock
+from zkboot.host.clock import SystemClock
 from zkboot.loop.fact_gathering import ObservedState
 from zkboot.model import (
     BackupSummary,
@@ -117,7 +117,7 @@ def test_a_restore_whose_backup_is_gone_by_the_time_all_have_stopped_is_withdraw
     monkeypatch.setattr(commands, "observe_cluster", lambda *_: ObservedState(stopped, "etag"))
     monkeypatch.setattr("zkboot.record.store.replace_record", lambda store, cluster, new, etag: written.append(new))
     disk, backups = SimpleNamespace(load=dict), SimpleNamespace(backup=gone)
-    world, settings = SimpleNamespace(clock=NodeClock(), store=None, disk=disk, backups=backups), Settings("demo", Aws("b"))
+    world, settings = SimpleNamespace(clock=SystemClock(), store=None, disk=disk, backups=backups), Settings("demo", Aws("b"))
     with pytest.raises(Refused, match=r"is gone: `restore` from i-1 is canceled; the members start again with their own data"):
         commands.carry_out(world, settings, lambda turn: None, record, stopped)  # type: ignore[arg-type]
     assert written == [record._replace(intent=None)]
@@ -148,7 +148,7 @@ def test_a_signal_says_what_it_leaves_behind_at_that_moment(at: str, left: str, 
     }
     for name, result in steps.items():
         monkeypatch.setattr(commands, name, end if name == at else lambda *_, result=result: result)
-    world: Any = SimpleNamespace(disk=SimpleNamespace(load=dict), clock=NodeClock())
+    world: Any = SimpleNamespace(disk=SimpleNamespace(load=dict), clock=SystemClock())
     with pytest.raises(EndedBySignal) as ended:
         commands.replace(world, Settings("demo", Aws("b")), lambda turn: None, "reseed", False)
     assert ended.value.remaining_work.endswith(left)
@@ -184,7 +184,7 @@ def test_what_has_begun_meanwhile_is_not_canceled(monkeypatch: pytest.MonkeyPatc
 
     monkeypatch.setattr(commands, "observe_cluster", lambda *_: ObservedState(ALONE._replace(record=next(looks)), ""))
     monkeypatch.setattr("zkboot.record.store.replace_record", late)
-    world: Any = SimpleNamespace(disk=SimpleNamespace(load=dict), clock=NodeClock(), store=None)
+    world: Any = SimpleNamespace(disk=SimpleNamespace(load=dict), clock=SystemClock(), store=None)
     with pytest.raises(Refused, match="i-1 has already begun generation 3: nothing was canceled"):
         commands.abort(world, Settings("demo", Aws("b")))
 

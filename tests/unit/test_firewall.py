@@ -2,7 +2,7 @@
 
 import pytest
 
-from zkboot.host.firewall import _address, for_firewalld, for_ufw
+from zkboot.host.firewall import _read_ipv4_address, plan_firewalld_rules, plan_ufw_rules
 from zkboot.settings.keys import Zookeeper
 
 ACTIVE = "Status: active\nDefault: deny (incoming), {} (outgoing), disabled (routed)\n\n"
@@ -23,7 +23,7 @@ work (active)
 
 
 def test_an_inactive_ufw_is_left_alone() -> None:
-    assert for_ufw(Zookeeper(), "Status: inactive\n", "ens5").commands == []
+    assert plan_ufw_rules(Zookeeper(), "Status: inactive\n", "ens5").commands == []
 
 
 @pytest.mark.parametrize(
@@ -45,13 +45,13 @@ def test_an_inactive_ufw_is_left_alone() -> None:
     ],
 )
 def test_only_a_tcp_rule_in_force_keeps_a_port_as_it_is(row: str, opened: bool) -> None:
-    commands = for_ufw(Zookeeper(), ACTIVE.format("allow") + row, "ens5").commands
+    commands = plan_ufw_rules(Zookeeper(), ACTIVE.format("allow") + row, "ens5").commands
     assert (("ufw", "allow", "in", "2888/tcp", "comment", "zkboot") in commands) == opened
 
 
 def test_one_line_names_each_port_of_both_directions() -> None:
     status = ACTIVE.format("deny") + "10.0.0.0/8 2888:3888/tcp   ALLOW OUT   Anywhere on ens5"
-    assert for_ufw(Zookeeper(metrics_port=7000), status, "ens5").line() == (
+    assert plan_ufw_rules(Zookeeper(metrics_port=7000), status, "ens5").format_summary() == (
         "opened the TCP ports 2181 in, 2888 in, 3888 in, 7000 in, 2181 out; "
         "kept the existing rules for the TCP ports 2888 out, 3888 out"
     )
@@ -59,18 +59,18 @@ def test_one_line_names_each_port_of_both_directions() -> None:
 
 def test_firewalld_gets_the_ports_in_the_zone_in_force_now_and_for_its_next_reload() -> None:
     ports = ("--zone=work", "--add-port=2888/tcp", "--add-port=3888/tcp")
-    assert for_firewalld(Zookeeper(), ZONES, "public", "ens5", ADDRESS).commands == [
+    assert plan_firewalld_rules(Zookeeper(), ZONES, "public", "ens5", ADDRESS).commands == [
         ("firewall-cmd", "--permanent", *ports),
         ("firewall-cmd", *ports),
     ]
-    assert for_firewalld(Zookeeper(), ZONES, "public", "eth0", ADDRESS).opened == ["2181", "2888"]
+    assert plan_firewalld_rules(Zookeeper(), ZONES, "public", "eth0", ADDRESS).ports_to_open == ["2181", "2888"]
     limited = "trusted (active)\n  sources: 10.0.0.0/8\n  ports: 2181/tcp 2888-3888/tcp\n"
-    assert for_firewalld(Zookeeper(), ZONES + limited, "public", "ens5", ADDRESS).commands == []
+    assert plan_firewalld_rules(Zookeeper(), ZONES + limited, "public", "ens5", ADDRESS).commands == []
 
 
 def plan_with(zone: str) -> tuple[dict[str, list[str]], tuple[str, ...]]:
     """The ports that are opened in each zone, and the warnings, if there is this zone beside the default one."""
-    plan = for_firewalld(Zookeeper(), zone + PUBLIC, "public", "ens5", ADDRESS)
+    plan = plan_firewalld_rules(Zookeeper(), zone + PUBLIC, "public", "ens5", ADDRESS)
     at_once = [command[1:] for command in plan.commands if "--permanent" not in command]
     return {name.removeprefix("--zone="): [port[-8:-4] for port in ports] for name, *ports in at_once}, plan.warnings
 
@@ -99,4 +99,4 @@ def test_a_zone_that_accepts_everything_needs_no_rule() -> None:
 
 
 def test_the_address_of_an_interface_is_asked_from_the_kernel() -> None:
-    assert (_address("lo"), _address("missing")) == ("127.0.0.1", "")
+    assert (_read_ipv4_address("lo"), _read_ipv4_address("missing")) == ("127.0.0.1", "")

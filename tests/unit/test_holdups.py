@@ -18,7 +18,7 @@ from zkboot.loop.cycle import CycleResult, result_from_error
 from zkboot.loop.node_state import NodeState
 from zkboot.migrate.adopt import describe_group_move
 from zkboot.model import Action, ConditionAge, Decision, Mode, Observation, ServerHealth, ServerProcess, Unknown
-from zkboot.monitoring import figures
+from zkboot.monitoring import metrics_collector
 from zkboot.node_protocols import JoinDiagnostics
 from zkboot.policy.terms import CONDITION_SERVER_NOT_SERVING
 from zkboot.remote import reasons, verdict, waiting
@@ -137,8 +137,8 @@ def test_settings_that_do_not_fit_the_node_reach_the_metrics(tmp_path: Path, mon
     world = SimpleNamespace(disk=disk, clock=SimpleNamespace(boot_id=str), metadata=SimpleNamespace(me=lambda: SERVING.me))
     monkeypatch.setattr(shared, "settings_of", lambda options: settings)
     monkeypatch.setattr(shared, "world", lambda settings: world)
-    monkeypatch.setattr(figures, "measure", lambda *_: ())
-    monkeypatch.setattr(figures, "to_journal", lambda line, *_: sent.append(json.loads(line)))
+    monkeypatch.setattr(metrics_collector, "collect_metrics", lambda *_: ())
+    monkeypatch.setattr(metrics_collector, "send_to_journal", lambda line, *_: sent.append(json.loads(line)))
 
     def refuse(*_: object) -> int:
         raise SettingsError("the heap is too large")

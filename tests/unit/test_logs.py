@@ -12,13 +12,13 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from zkboot.aws.logs import StoredEvent
+from zkboot.aws.cloudwatch_logs import StoredLogEvent
 from zkboot.cli import log_search, parser
 from zkboot.errors import SettingsError, UnknownFact, UsageError, ZkbootError
-from zkboot.monitoring.logs import batches, journal, ship
-from zkboot.monitoring.logs.batches import Event
-from zkboot.monitoring.logs.journal import Place
-from zkboot.monitoring.logs.ship import Gathered, Shipper, read_place
+from zkboot.monitoring.logs import batches, journal, log_shipper
+from zkboot.monitoring.logs.batches import LogEvent
+from zkboot.monitoring.logs.journal import JournalPosition
+from zkboot.monitoring.logs.log_shipper import CollectedEntries, JournalShipper, load_position
 from zkboot.settings.keys import Aws
 
 NOW = 1_795_354_282_127  # milliseconds since 1970
@@ -56,7 +56,7 @@ ENTRY = {
     ids=str,
 )
 def test_an_entry_belongs_to_its_unit_or_to_the_trouble(fields: dict[str, Any], stream: str) -> None:
-    assert journal.stream_of({**ENTRY, **fields}) == stream
+    assert journal.choose_log_stream({**ENTRY, **fields}) == stream
 
 
 @pytest.mark.parametrize(
@@ -65,45 +65,45 @@ def test_an_entry_belongs_to_its_unit_or_to_the_trouble(fields: dict[str, Any], 
     ids=str,
 )
 def test_a_message_is_text_bytes_or_several(message: object, text: str) -> None:
-    entry = journal.entry_of(json.dumps({**ENTRY, "MESSAGE": message}).encode())
-    assert (entry.message, entry.time, entry.place) == (text, NOW, Place("s=1;i=2a", 42, "abc"))
+    entry = journal.parse_entry(json.dumps({**ENTRY, "MESSAGE": message}).encode())
+    assert (entry.message, entry.timestamp_ms, entry.position) == (text, NOW, JournalPosition("s=1;i=2a", 42, "abc"))
 
 
 @pytest.mark.parametrize("line", [b"", b"{}", b"[]", b"-- No entries --", b'{"__CURSOR": "a", "__REALTIME_TIMESTAMP": "x"}'])
 def test_what_is_no_entry_is_told(line: bytes) -> None:
     with pytest.raises(ZkbootError, match="journalctl printed a line that is not a journal entry"):
-        journal.entry_of(line)
+        journal.parse_entry(line)
 
 
 def test_what_was_deleted_unshipped_is_counted_where_somebody_counts() -> None:
-    assert journal.missing(Place("", 10, "a"), Place("", 11, "a")) == 0
-    assert journal.missing(Place("", 10, "a"), Place("", 51, "a")) == 40
-    assert journal.missing(Place("", 10, "a"), Place("", 51, "b")) == 0
-    assert journal.missing(Place("", 0, ""), Place("", 51, "")) == 0
+    assert journal.count_missing_entries(JournalPosition("", 10, "a"), JournalPosition("", 11, "a")) == 0
+    assert journal.count_missing_entries(JournalPosition("", 10, "a"), JournalPosition("", 51, "a")) == 40
+    assert journal.count_missing_entries(JournalPosition("", 10, "a"), JournalPosition("", 51, "b")) == 0
+    assert journal.count_missing_entries(JournalPosition("", 0, ""), JournalPosition("", 51, "")) == 0
 
 
 # --- batches
 
 TEXTS = st.text(max_size=40) | st.sampled_from([131_060, 499_987, 499_988]).map("é".__mul__)
-TIMES = st.integers(NOW - 3 * batches.LONGEST_SPAN, NOW)
+TIMES = st.integers(NOW - 3 * batches.MAX_BATCH_SPAN_MS, NOW)
 
 
 SIZES = st.integers(0, 10) | st.sampled_from([200_000, 48_524, 48_525, 999_974])
 
 
 @settings(max_examples=30)  # each example has up to a megabyte
-@given(st.lists(st.builds(Event, TIMES, SIZES.map("x".__mul__)), max_size=30))
-def test_every_batch_keeps_every_limit_and_nothing_is_left_out(events: list[Event]) -> None:
-    made = list(batches.batches(events))
-    assert [each for batch in made for each in batch] == sorted(events, key=lambda e: e.time)
+@given(st.lists(st.builds(LogEvent, TIMES, SIZES.map("x".__mul__)), max_size=30))
+def test_every_batch_keeps_every_limit_and_nothing_is_left_out(events: list[LogEvent]) -> None:
+    made = list(batches.split_into_batches(events))
+    assert [each for batch in made for each in batch] == sorted(events, key=lambda e: e.timestamp_ms)
     for batch in made:
         assert 0 < len(batch) <= 10_000
-        assert batch[-1].time - batch[0].time < 24 * 3600 * 1000
+        assert batch[-1].timestamp_ms - batch[0].timestamp_ms < 24 * 3600 * 1000
         assert sum(len(each.message.encode()) + 26 for each in batch) <= 1_048_576
 
 
 def test_ten_thousand_and_one_events_are_two_batches() -> None:
-    made = list(batches.batches([Event(NOW, str(number)) for number in range(10_001)]))
+    made = list(batches.split_into_batches([LogEvent(NOW, str(number)) for number in range(10_001)]))
     assert [len(batch) for batch in made] == [10_000, 1]
     assert [each.message for each in made[0][:3]] == ["0", "1", "2"], "the same time keeps the journal's order"
 
@@ -111,11 +111,11 @@ def test_ten_thousand_and_one_events_are_two_batches() -> None:
 @settings(max_examples=30)
 @given(TEXTS, TIMES)
 def test_an_event_is_never_too_large(message: str, at: int) -> None:
-    made = batches.event(at, message)
+    made = batches.build_log_event(at, message)
     if made is None:
         assert not message.strip()
         return
-    assert made.size <= 1_000_000
+    assert made.size_bytes <= 1_000_000
     if len(message.encode()) <= 1_000_000 - 26:
         assert made.message == message
     else:
@@ -123,11 +123,11 @@ def test_an_event_is_never_too_large(message: str, at: int) -> None:
 
 
 def test_nothing_said_is_no_event_and_none_lies_ahead() -> None:
-    assert batches.event(NOW, " \n") is None
-    assert batches.event(NOW, "\ud800") == Event(NOW, "?")
-    assert batches.not_ahead([Event(NOW - 1, "one"), Event(NOW + 9_000_000, "two")], NOW) == (
-        Event(NOW - 1, "one"),
-        Event(NOW, "two"),
+    assert batches.build_log_event(NOW, " \n") is None
+    assert batches.build_log_event(NOW, "\ud800") == LogEvent(NOW, "?")
+    assert batches.clamp_future_timestamps([LogEvent(NOW - 1, "one"), LogEvent(NOW + 9_000_000, "two")], NOW) == (
+        LogEvent(NOW - 1, "one"),
+        LogEvent(NOW, "two"),
     )
 
 
@@ -137,19 +137,19 @@ def test_nothing_said_is_no_event_and_none_lies_ahead() -> None:
 def test_a_place_that_cannot_be_understood_is_the_beginning(tmp_path) -> None:
     told: list[str] = []
     path = tmp_path / "shipped.json"
-    assert read_place(str(path), told.append) is None and not told
+    assert load_position(str(path), told.append) is None and not told
     for text in ("", "{}", "[1]", '{"cursor": "a", "number": "x", "numbers": ""}'):
         path.write_text(text)
-        assert read_place(str(path), told.append) is None
+        assert load_position(str(path), told.append) is None
         assert told.pop().endswith("does not say how far the journal was sent: all of it is sent again")
     path.write_text('{"schema": 1, "cursor": "a", "number": 7, "numbers": "b"}')
-    assert read_place(str(path), told.append) == Place("a", 7, "b")
+    assert load_position(str(path), told.append) == JournalPosition("a", 7, "b")
 
 
 def test_without_a_journal_it_says_so(tmp_path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", str(tmp_path))
     with pytest.raises(ZkbootError, match="there is no journal to send without systemd"):
-        Shipper(None, "", str(tmp_path / "place"), print, lambda: False).run()  # type: ignore[arg-type]
+        JournalShipper(None, "", str(tmp_path / "place"), print, lambda: False).ship_until_stopped()  # type: ignore[arg-type]
 
 
 def shipped(
@@ -163,17 +163,17 @@ def shipped(
     (folder / "journalctl").write_text(f'#!/bin/sh\ncase "$*" in *--follow*) {following}; exec sleep 60 ;; esac\n{rest}\n')
     (folder / "journalctl").chmod(0o755)
     monkeypatch.setenv("PATH", f"{folder}:/usr/bin:/bin")
-    monkeypatch.setattr(ship, "GATHER", 0.0)
+    monkeypatch.setattr(log_shipper, "BATCH_WINDOW_SECONDS", 0.0)
     told: list[str] = []
     sent: list[str] = []
 
     class Target:
-        def put(self, stream: str, events: Any) -> int:
+        def put_events(self, stream: str, events: Any) -> int:
             assert stream == "i-1/zookeeper"
             sent.extend(event.message for event in events)
             return 0
 
-    Shipper(Target(), "i-1/", str(folder / place), told.append, lambda: bool(sent)).run()
+    JournalShipper(Target(), "i-1/", str(folder / place), told.append, lambda: bool(sent)).ship_until_stopped()
     return told, sent
 
 
@@ -207,21 +207,23 @@ def test_entries_from_before_the_clock_was_set_back_are_not_sent_as_future_ones(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """AWS refuses all calls while the clock is ahead. So the batch is made before the clock is set, and sent after that."""
-    clock, sent = [NOW / 1000, NOW / 1000 - 86_400], list[Event]()
+    clock, sent = [NOW / 1000, NOW / 1000 - 86_400], list[LogEvent]()
 
     class Target:
-        def put(self, stream: str, events: Sequence[Event]) -> int:
+        def put_events(self, stream: str, events: Sequence[LogEvent]) -> int:
             if len(clock) == 2:
                 del clock[0]
                 raise UnknownFact("RequestTimeTooSkewed")
             sent.extend(events)
             return 0
 
-    monkeypatch.setattr(ship, "FIRST_PATIENCE", 0.0)
-    monkeypatch.setattr(ship, "time", SimpleNamespace(time=lambda: clock[0], monotonic=time.monotonic, sleep=time.sleep))
-    shipper = Shipper(Target(), "", str(tmp_path / "shipped.json"), lambda _: None, lambda: False)
-    shipper._ship(Gathered((journal.entry_of(json.dumps({**ENTRY, "_SYSTEMD_UNIT": "zookeeper.service"}).encode()),), None))
-    assert sent == [Event(NOW - 86_400_000, "one")]
+    monkeypatch.setattr(log_shipper, "INITIAL_BACKOFF_SECONDS", 0.0)
+    monkeypatch.setattr(log_shipper, "time", SimpleNamespace(time=lambda: clock[0], monotonic=time.monotonic, sleep=time.sleep))
+    shipper = JournalShipper(Target(), "", str(tmp_path / "shipped.json"), lambda _: None, lambda: False)
+    shipper._send_with_retries(
+        CollectedEntries((journal.parse_entry(json.dumps({**ENTRY, "_SYSTEMD_UNIT": "zookeeper.service"}).encode()),), None)
+    )
+    assert sent == [LogEvent(NOW - 86_400_000, "one")]
 
 
 # --- following the logs
@@ -230,13 +232,13 @@ def test_entries_from_before_the_clock_was_set_back_are_not_sent_as_future_ones(
 class Group:
     """A log group in which a new event arrives between any two reads, until all have arrived."""
 
-    def __init__(self, *events: StoredEvent) -> None:
-        self.coming, self.there = list(events), list[StoredEvent]()
+    def __init__(self, *events: StoredLogEvent) -> None:
+        self.coming, self.there = list(events), list[StoredLogEvent]()
         self.looks: list[int] = []
 
-    def read(self, since: int, until: int | None, prefix: str) -> Iterator[StoredEvent]:
+    def read(self, since: int, until: int | None, prefix: str) -> Iterator[StoredLogEvent]:
         self.looks.append(since)
-        yield from sorted((event for event in self.there if event.time >= since), key=lambda event: event.time)
+        yield from sorted((event for event in self.there if event.timestamp_ms >= since), key=lambda event: event.timestamp_ms)
 
     def sleep(self, seconds: float) -> None:
         if not self.coming:
@@ -256,13 +258,13 @@ def followed(group: Group, monkeypatch: pytest.MonkeyPatch) -> list[str]:
 
 
 def test_an_instance_whose_clock_is_ahead_hides_nobody(monkeypatch: pytest.MonkeyPatch) -> None:
-    ahead = StoredEvent("ahead", "i-1/zookeeper", NOW + 3_600_000, "")
-    right = [StoredEvent(str(number), "i-2/zookeeper", NOW + number, "") for number in range(5)]
+    ahead = StoredLogEvent("ahead", "i-1/zookeeper", NOW + 3_600_000, "")
+    right = [StoredLogEvent(str(number), "i-2/zookeeper", NOW + number, "") for number in range(5)]
     assert followed(Group(ahead, *right), monkeypatch) == ["ahead", "0", "1", "2", "3", "4"]
 
 
 def test_what_arrives_minutes_late_is_told_and_nothing_twice(monkeypatch: pytest.MonkeyPatch) -> None:
-    late = [StoredEvent(str(number), f"i-{number}/zookeeper", NOW - number * 60_000, "") for number in range(5)]
+    late = [StoredLogEvent(str(number), f"i-{number}/zookeeper", NOW - number * 60_000, "") for number in range(5)]
     group = Group(*late)
     assert followed(group, monkeypatch) == ["0", "1", "2", "3", "4"]
     assert group.looks[-1] == NOW - 300_000, "no more is read again than that"
@@ -271,11 +273,11 @@ def test_what_arrives_minutes_late_is_told_and_nothing_twice(monkeypatch: pytest
 def test_a_request_that_fails_does_not_end_what_is_followed(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    events = [StoredEvent(str(number), "i-2/zookeeper", NOW + number, "") for number in range(4)]
+    events = [StoredLogEvent(str(number), "i-2/zookeeper", NOW + number, "") for number in range(4)]
     group = Group(*events)
     read = group.read
 
-    def sometimes(since: int, until: int | None, prefix: str) -> Iterator[StoredEvent]:
+    def sometimes(since: int, until: int | None, prefix: str) -> Iterator[StoredLogEvent]:
         if len(group.there) in (2, 3):
             raise UnknownFact("no answer")
         return read(since, until, prefix)
@@ -328,7 +330,7 @@ def test_decisions_and_trouble_are_told_unless_more_is_asked_for(
     chosen: dict[str, Any], messages: Sequence[tuple[str, str]], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     group = Group()
-    group.there = [StoredEvent(str(at), stream, NOW + at, said) for at, (stream, said) in enumerate(TROUBLE + REST)]
+    group.there = [StoredLogEvent(str(at), stream, NOW + at, said) for at, (stream, said) in enumerate(TROUBLE + REST)]
     monkeypatch.setattr(log_search, "LogGroup", lambda *_: group)
     question = log_search.Asked(Aws("b"), "g", 0, None, "", "", follow=False)._replace(**chosen)
     assert [(told.stream, told.message) for told in log_search.tell(question)] == list(messages)
@@ -396,7 +398,7 @@ def test_without_a_line_the_operator_learns_what_to_check(
 
 
 def test_each_line_says_whose_it_is_and_has_its_time_once() -> None:
-    told = StoredEvent("1", "i-1/zookeeper", 0, "2026-11-22 13:31:22,127 [myid:] WARN  a\n1970-01-01T00:00:00.000Z i-2 b")
+    told = StoredLogEvent("1", "i-1/zookeeper", 0, "2026-11-22 13:31:22,127 [myid:] WARN  a\n1970-01-01T00:00:00.000Z i-2 b")
     begins = "1970-01-01T00:00:00.000Z i-1 zookeeper: "
     assert log_search.as_text(told).splitlines() == [f"{begins}WARN  a", f"{begins}1970-01-01T00:00:00.000Z i-2 b"]
 
@@ -407,7 +409,7 @@ def test_the_warnings_of_each_election_need_all(everything: bool, monkeypatch: p
     routine = [f"{warns}Connection broken for id 1, my id = 2", "java.io.EOFException: null"]
     routine += [f"{warns}Cannot open channel to 1", "java.net.ConnectException: Connection refused (connect failed)"]
     trouble = [f"{warns}Cannot open channel to 1", "java.net.SocketTimeoutException: Connect timed out"]
-    events = [StoredEvent(text, "i-1/zookeeper", 0, text) for text in routine + trouble]
-    monkeypatch.setattr(log_search.LogGroup, "read", lambda *_: events)
+    events = [StoredLogEvent(text, "i-1/zookeeper", 0, text) for text in routine + trouble]
+    monkeypatch.setattr(log_search.LogGroup, "read_events", lambda *_: events)
     asked = log_search.Asked(Aws("", region="eu-west-1"), "group", 0, None, "", "", False, everything)
     assert [told.message for told in log_search.tell(asked)] == routine * everything + trouble

@@ -14,7 +14,7 @@ from tests.unit.backups import manifest_of
 from tests.unit.streams import BEGAN, NOTHING
 from zkboot.actions import seeding
 from zkboot.actions.seeding import MAX_UNSEEN_GENERATIONS
-from zkboot.aws import places
+from zkboot.aws import backup_locations
 from zkboot.backup import moved_marker
 from zkboot.backup.backup_location import BackupLocation
 from zkboot.backup.manifest import (
@@ -30,7 +30,7 @@ from zkboot.backup.repository import IMPORT_MODE, BackupRepository
 from zkboot.backup.store import ReadOnlyStore
 from zkboot.cli import moves, parser
 from zkboot.errors import AccessDenied, UnknownFact
-from zkboot.host.clock import NodeClock
+from zkboot.host.clock import SystemClock
 from zkboot.model import (
     ClusterIdentity,
     Configuration,
@@ -152,7 +152,9 @@ class Site:
 @pytest.fixture
 def copies(monkeypatch: pytest.MonkeyPatch) -> Bucket:
     bucket = Bucket()
-    monkeypatch.setattr(places, "read_only", lambda settings, place: BackupRepository(ReadOnlyStore(bucket), place))
+    monkeypatch.setattr(
+        backup_locations, "open_read_only_repository", lambda settings, place: BackupRepository(ReadOnlyStore(bucket), place)
+    )
     return bucket
 
 
@@ -272,7 +274,7 @@ def action_context(site: Site, said: list[str]) -> Any:
 
 def test_a_generation_is_created_although_the_source_has_gone_away(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     site, said, steps = Site("new", Away(), tmp_path), list[str](), list[str]()
-    monkeypatch.setattr(places, "read_only", lambda settings, place: repository(Away()))
+    monkeypatch.setattr(backup_locations, "open_read_only_repository", lambda settings, place: repository(Away()))
     monkeypatch.setattr(seeding, "update_record_with_retry", lambda context, change, name: steps.append(name))
     site.restores(backup_name_at(BEGAN), BEGAN)
     seeding.mark_generation_created(action_context(site, said))
@@ -377,7 +379,7 @@ def test_the_command_marks_the_source_although_no_member_has(
         switch_stream_off(copies)
     chosen = choose_from(copies, new)
     new.restores(name, BEGAN + 600)
-    new.world.clock = NodeClock()
+    new.world.clock = SystemClock()
     stand_in_for(new, monkeypatch)
     moves.settle_after_restore(parser.parse(["restore", *flags]), new.world, new.settings, chosen)
     said = capsys.readouterr().out

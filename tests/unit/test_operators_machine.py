@@ -3,7 +3,7 @@
 import pytest
 from botocore.exceptions import LoginRefreshRequired, TokenRetrievalError, UnauthorizedSSOTokenError
 
-from zkboot.aws.session import asking
+from zkboot.aws.session import translate_aws_errors
 from zkboot.cli import parser
 from zkboot.errors import EXIT_USAGE, UnknownFact
 
@@ -27,6 +27,6 @@ def test_a_profile_that_does_not_exist_is_named(
 def test_whose_session_has_ended_signs_in_again(error: Exception) -> None:
     with (
         pytest.raises(UnknownFact, match="; sign in again, with aws sso login or aws login"),
-        asking("logs:FilterLogEvents", "a"),
+        translate_aws_errors("logs:FilterLogEvents", "a"),
     ):
         raise error

@@ -9,7 +9,7 @@ import pytest
 from tests.lab.settings import zookeeper_home
 from tests.lab.settings_cases import DEFAULT_PROPERTIES, FLAGS_BESIDE_EXTRA, FLAGS_BESIDE_HEAP, HARMFUL_PROPERTIES
 from zkboot.errors import SettingsError
-from zkboot.settings import loading, properties, sizing
+from zkboot.settings import loading, server_properties, sizing
 from zkboot.settings.keys import KEYS, Aws, Node, Settings, Zookeeper
 from zkboot.zookeeper.config import dynamic_config, zoo_cfg
 from zkboot.zookeeper.process import jvm
@@ -29,7 +29,7 @@ TOLD -= {"zookeeper.tls", "zookeeper.tls_names"}
 def told(settings: Settings) -> tuple[object, ...]:
     """Return everything that a server is given: zoo.cfg, its arguments, and the ports in its server line."""
     text = zoo_cfg.render_zoo_cfg(settings, 12, "super:abc=", "/etc/zookeeper/zoo.cfg.dynamic.5")
-    return text, jvm.build_arguments(settings, MEMORY), settings.limits().ports
+    return text, jvm.build_arguments(settings, MEMORY), settings.build_policy_limits().ports
 
 
 @pytest.mark.parametrize("name", sorted(TOLD))
@@ -44,17 +44,25 @@ def test_each_setting_reaches_the_server(name: str) -> None:
 def test_zkboot_writes_what_the_table_says_that_it_writes() -> None:
     timeouts = Zookeeper(min_session_timeout=5000, max_session_timeout=50000)
     text, arguments, _ = told(SETTINGS._replace(zookeeper=timeouts, node=SETTINGS.node._replace(data_log_dir="/log")))
-    written = properties.FROM_SETTINGS.keys() | properties.FIXED.keys() | properties.UNLESS_GIVEN.keys()
-    written |= properties.QUICK_VOTES.keys()
+    written = (
+        server_properties.SETTING_BY_PROPERTY.keys()
+        | server_properties.FIXED_PROPERTIES.keys()
+        | server_properties.DEFAULT_PROPERTY_VALUES.keys()
+    )
+    written |= server_properties.FAST_ELECTION_PROPERTIES.keys()
     assert dynamic_config.parse_java_properties(text).keys() | {"jute.maxbuffer"} == written
-    refused = properties.refused_as_flags() | {f"-dzookeeper.{name}": refusal for name, refusal in properties.refused().items()}
+    refused = server_properties.build_jvm_flag_restrictions() | {
+        f"-dzookeeper.{name}": refusal for name, refusal in server_properties.build_property_restrictions().items()
+    }
     options = [argument.partition("=")[0] for argument in arguments if argument.startswith("-D")]
-    assert [option for option in options if not properties.named(refused, option)] == ["-Dfile.encoding"], "only a default"
+    assert [option for option in options if not server_properties.find_restriction(refused, option)] == ["-Dfile.encoding"], (
+        "only a default"
+    )
 
 
 def test_every_property_that_a_server_reads_is_in_the_table() -> None:
     """The names are constants in ZooKeeper's classes. Each is stored as a byte 1, two bytes for the length, and the text."""
-    known = {row.name.lower() for row in properties.rows()}
+    known = {row.name.lower() for row in server_properties.build_documentation_rows()}
     found = set()
     with zipfile.ZipFile(next(zookeeper_home().glob("lib/zookeeper-[0-9]*.jar"))) as jar:
         for name in jar.namelist():
@@ -76,7 +84,9 @@ def refused(extra: dict[str, str], *flags: str, **zookeeper: str) -> str:
     given |= {f"zookeeper.{name}": value for name, value in zookeeper.items()}
     listed = ", ".join(f"'{flag}'" for flag in flags)
     try:
-        loading.load(None, {"cluster": "demo", "aws.bucket": "demo-bucket", "zookeeper.jvm_flags": f"[{listed}]", **given})
+        loading.load_settings(
+            None, {"cluster": "demo", "aws.bucket": "demo-bucket", "zookeeper.jvm_flags": f"[{listed}]", **given}
+        )
     except SettingsError as error:
         return str(error)
     return ""
@@ -85,7 +95,7 @@ def refused(extra: dict[str, str], *flags: str, **zookeeper: str) -> str:
 @pytest.fixture(autouse=True)
 def no_settings_elsewhere(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.delenv("ZKBOOT_CONFIG", raising=False)
-    monkeypatch.setattr(loading, "DEFAULT_PATH", str(tmp_path / "none.toml"))
+    monkeypatch.setattr(loading, "DEFAULT_SETTINGS_PATH", str(tmp_path / "none.toml"))
 
 
 @pytest.mark.parametrize(("name", "value", "says"), HARMFUL_PROPERTIES)
@@ -116,7 +126,7 @@ def test_no_jvm_begins_with_more_than_its_heap(flag: str, heap: str, fits: bool)
 
 
 def test_a_computed_heap_is_compared_where_the_memory_is_known(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(sizing, "memory_of_machine", lambda: MEMORY)
+    monkeypatch.setattr(sizing, "read_total_memory_bytes", lambda: MEMORY)
     jvm.check_heap_flags(SETTINGS._replace(zookeeper=Zookeeper(jvm_flags=("-Xms2g",))))
     with pytest.raises(SettingsError, match="-Xms2049m: no JVM starts with more than its heap, and zkboot gives it 2048m"):
         jvm.check_heap_flags(SETTINGS._replace(zookeeper=Zookeeper(jvm_flags=("-Xms2049m",))))

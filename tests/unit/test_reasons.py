@@ -14,7 +14,7 @@ from zkboot.errors import UnknownFact
 from zkboot.loop import housekeeping_tasks
 from zkboot.loop.cycle import CycleResult
 from zkboot.model import Action, CanaryComparison, Decision, Mode, ReasonCode
-from zkboot.monitoring import figures
+from zkboot.monitoring import metrics_collector
 from zkboot.policy import canary
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.row_helpers import make_halt_decision
@@ -28,8 +28,8 @@ def run(turn: CycleResult, folder: Path, monkeypatch: pytest.MonkeyPatch) -> dic
     (folder / "state.json").write_text(json.dumps({"me": ["i-1", "10.0.0.1"]}))
     monkeypatch.setattr(shared, "settings_of", lambda options: settings)
     monkeypatch.setattr(shared, "world", lambda settings: None)
-    monkeypatch.setattr(figures, "measure", lambda *_: ())
-    monkeypatch.setattr(figures, "to_journal", lambda line, *_: sent.append(line))
+    monkeypatch.setattr(metrics_collector, "collect_metrics", lambda *_: ())
+    monkeypatch.setattr(metrics_collector, "send_to_journal", lambda line, *_: sent.append(line))
     shared.loop(Namespace(json=False, quiet=True), lambda world, settings, tell: tell(turn) or 0)
     return json.loads(sent[-1])
 

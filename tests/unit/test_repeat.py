@@ -51,7 +51,7 @@ def test_the_first_pauses_are_short() -> None:
 )
 def test_a_node_looks_again_when_too_few_voters_were_found_for_long_enough(row: int, seconds: float | None, left: float) -> None:
     ages = {} if seconds is None else {majority_lost_condition_name(SERVING.record.revision): ConditionAge(seconds, 0.0)}
-    seen = SERVING._replace(limits=SETTINGS.limits(), condition_ages=ages)
+    seen = SERVING._replace(limits=SETTINGS.build_policy_limits(), condition_ages=ages)
     assert backoff.quorum_loss_grace_seconds_left(CycleResult(seen, Decision(row, Action.WAIT, ""), "")) == left
 
 
@@ -69,7 +69,7 @@ def test_a_long_action_goes_on_although_auto_scaling_answers_late(
         if late:
             raise UnknownFact("no answer")
 
-    monkeypatch.setattr(systemd, "ask_for_time", lambda seconds: asked.append(now))
+    monkeypatch.setattr(systemd, "extend_start_timeout", lambda seconds: asked.append(now))
     world: Any = SimpleNamespace(clock=SimpleNamespace(monotonic=lambda: now), group=SimpleNamespace(heartbeat=heartbeat))
     keep = make_keep_alive(world, "zkboot-launch")
     for _ in range(1000):

@@ -115,7 +115,7 @@ def test_a_backup_that_this_server_would_damage_is_refused_before_its_archive_is
 
 
 def test_a_transaction_in_the_stream_that_this_server_cannot_load_is_refused(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(sizing, "longest_record", lambda jute_maxbuffer: 200)
+    monkeypatch.setattr(sizing, "compute_max_record_bytes", lambda jute_maxbuffer: 200)
     assert site.choose(RestorePoint(zxid=BACKED_UP + 1)).last_zxid == BACKED_UP
     with pytest.raises(IncompatibleSettings, match="jute_maxbuffer"):
         site.choose()

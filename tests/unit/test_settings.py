@@ -8,8 +8,8 @@ from tests.lab.settings_cases import IMPOSSIBLE, NOT_FOR_ZOO_CFG, WITH_SECRETS, 
 from zkboot.errors import SettingsError
 from zkboot.model import Limits, Ports
 from zkboot.settings import aws_keys, loading
-from zkboot.settings.keys import EXTRA, KEYS, SECTIONS, Zookeeper
-from zkboot.settings.tls_properties import NETTY, by_hand
+from zkboot.settings.keys import EXTRA_PROPERTIES_KEY, KEYS, SECTIONS, Zookeeper
+from zkboot.settings.tls_properties import NETTY_FACTORY_CLASS, find_manual_tls_properties
 
 REQUIRED = {"cluster": "demo", "aws.bucket": "demo-bucket"}
 
@@ -17,7 +17,7 @@ REQUIRED = {"cluster": "demo", "aws.bucket": "demo-bucket"}
 @pytest.fixture(autouse=True)
 def no_settings_elsewhere(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.delenv("ZKBOOT_CONFIG", raising=False)
-    monkeypatch.setattr(loading, "DEFAULT_PATH", str(tmp_path / "none.toml"))
+    monkeypatch.setattr(loading, "DEFAULT_SETTINGS_PATH", str(tmp_path / "none.toml"))
 
 
 @pytest.fixture
@@ -32,7 +32,7 @@ def write(tmp_path: Path):
 
 def problems(path: str | None, overrides: dict[str, str] | None = None) -> list[str]:
     with pytest.raises(SettingsError) as caught:
-        loading.load(path, overrides)
+        loading.load_settings(path, overrides)
     assert caught.value.exit_code == 2
     lines = str(caught.value).splitlines()
     return [line.strip() for line in (lines if len(lines) == 1 else lines[1:])]
@@ -45,19 +45,21 @@ def problem(**overrides: str) -> str:
 
 
 def test_the_least_settings_are_the_cluster_and_its_bucket() -> None:
-    loaded = loading.load(None, REQUIRED)
+    loaded = loading.load_settings(None, REQUIRED)
     assert loaded.cluster == "demo"
     assert loaded.aws.secret == "/zkboot/demo/super"
     assert loaded.aws.witness == "/zkboot/demo/cluster-id"
     assert loaded.node.data_log_dir == loaded.node.data_dir == "/var/lib/zookeeper/data"
     assert loaded.zookeeper.jvm_flags == ()
     assert (loaded.backup.bucket, loaded.backup.prefix) == ("demo-bucket", "backups/demo/")
-    assert loaded.staleness == 14.0
-    assert loaded.limits() == Limits(auto_restore=3600, lossless_restore_at_any_age=True, replace_after=1800, backups=True)
+    assert loaded.max_stale_role_seconds == 14.0
+    assert loaded.build_policy_limits() == Limits(
+        auto_restore=3600, lossless_restore_at_any_age=True, replace_after=1800, backups=True
+    )
 
 
 def test_an_invisible_mark_at_the_beginning_is_no_mistake(write) -> None:
-    assert loading.load(write('\ufeffcluster = "a"\naws.bucket = "abc"')).cluster == "a"
+    assert loading.load_settings(write('\ufeffcluster = "a"\naws.bucket = "abc"')).cluster == "a"
 
 
 def test_a_file_gives_every_type(write) -> None:
@@ -79,7 +81,7 @@ def test_a_file_gives_every_type(write) -> None:
         max_voters = 3
         id_offset = 100
         """)
-    loaded = loading.load(path)
+    loaded = loading.load_settings(path)
     assert loaded.zookeeper.tick_time == 500
     assert loaded.zookeeper.jvm_flags == ("-Xlog:gc", "-XX:+UseSerialGC")
     assert loaded.zookeeper.extra == {
@@ -87,7 +89,7 @@ def test_a_file_gives_every_type(write) -> None:
         "metricsProvider.httpPort": 7000,
         "admin.commandURL": "/commands",
     }
-    assert loaded.limits() == Limits(
+    assert loaded.build_policy_limits() == Limits(
         max_voters=3,
         id_offset=100,
         staleness=3.5,
@@ -165,12 +167,12 @@ def with_keys(lines: str) -> str:
 
 def test_the_older_tools_keys_become_a_profile_that_nothing_prints(write) -> None:
     path = write(with_keys('aws_access_key = "AKIA"\naws_secret_key = "s/e%c="\n'))
-    loaded = loading.load_with_origins(path, {})
-    assert loaded.keys == ("AKIA", "s/e%c=") and loaded.settings.backup.profile == aws_keys.PROFILE
+    loaded = loading.load_settings_with_origins(path, {})
+    assert loaded.access_keys == ("AKIA", "s/e%c=") and loaded.settings.backup.profile == aws_keys.GENERATED_PROFILE_NAME
     assert "AKIA" not in repr(loaded) and "s/e%c=" not in repr(loaded)
-    assert loaded.file == path and loaded.origin("backup.profile") == path
-    none = loading.load_with_origins(write(with_keys("")), {})
-    assert none.keys is None and none.settings.backup.profile == ""
+    assert loaded.path == path and loaded.describe_origin("backup.profile") == path
+    none = loading.load_settings_with_origins(write(with_keys("")), {})
+    assert none.access_keys is None and none.settings.backup.profile == ""
 
 
 @pytest.mark.parametrize(
@@ -205,14 +207,20 @@ def test_every_contradiction_is_named() -> None:
 
 @pytest.mark.parametrize("name", ["sslQuorum", "ssl.quorum.keyStore.location", "serverCnxnFactory"])
 def test_what_zkboot_writes_for_tls_is_the_operators_own_only_without(name: str) -> None:
-    theirs = REQUIRED | {f"{EXTRA}.{name}": "true"}
-    assert loading.load(None, theirs).zookeeper.extra == {name: True}
-    assert problem(**{f"{EXTRA}.{name}": "true"}, zookeeper__tls="on").endswith('itself with tls = "on": remove it')
+    theirs = REQUIRED | {f"{EXTRA_PROPERTIES_KEY}.{name}": "true"}
+    assert loading.load_settings(None, theirs).zookeeper.extra == {name: True}
+    assert problem(**{f"{EXTRA_PROPERTIES_KEY}.{name}": "true"}, zookeeper__tls="on").endswith(
+        'itself with tls = "on": remove it'
+    )
 
 
 def test_what_servers_without_tls_have_too_is_no_tls_by_hand() -> None:
-    assert not any(by_hand(Zookeeper(extra={"fips-mode": False}, jvm_flags=(f"-Dzookeeper.serverCnxnFactory={NETTY}",))))
-    assert any(by_hand(Zookeeper(extra={"fips-mode": True})))
+    assert not any(
+        find_manual_tls_properties(
+            Zookeeper(extra={"fips-mode": False}, jvm_flags=(f"-Dzookeeper.serverCnxnFactory={NETTY_FACTORY_CLASS}",))
+        )
+    )
+    assert any(find_manual_tls_properties(Zookeeper(extra={"fips-mode": True})))
 
 
 @pytest.mark.parametrize("name", ["kms_key", "copy_kms_key"])
@@ -224,16 +232,20 @@ def test_a_kms_key_needs_its_encryption(name: str) -> None:
 def test_names_for_a_certificate_need_one() -> None:
     named = {"zookeeper__tls_names": '["zk.example.com"]'}
     assert "needs a certificate" in problem(**named, zookeeper__tls="off")
-    assert loading.load(None, REQUIRED | {"zookeeper.tls_names": '["zk.example.com"]'}).zookeeper.tls_names == ("zk.example.com",)
+    assert loading.load_settings(None, REQUIRED | {"zookeeper.tls_names": '["zk.example.com"]'}).zookeeper.tls_names == (
+        "zk.example.com",
+    )
 
 
 @pytest.mark.parametrize("value", NOT_FOR_ZOO_CFG)
 def test_what_zoo_cfg_cannot_hold_is_not_passed_on(value: str) -> None:
-    assert len(problems(None, REQUIRED | {f"{EXTRA}.some.key": value})) == 1
+    assert len(problems(None, REQUIRED | {f"{EXTRA_PROPERTIES_KEY}.some.key": value})) == 1
 
 
 def test_a_string_passed_on_needs_no_quotes_on_the_command_line() -> None:
-    loaded = loading.load(None, REQUIRED | {f"{EXTRA}.some.key": "plain", f"{EXTRA}.other": "true"})
+    loaded = loading.load_settings(
+        None, REQUIRED | {f"{EXTRA_PROPERTIES_KEY}.some.key": "plain", f"{EXTRA_PROPERTIES_KEY}.other": "true"}
+    )
     assert loaded.zookeeper.extra == {"some.key": "plain", "other": True}
 
 
@@ -250,13 +262,13 @@ def test_a_file_that_was_named_must_exist(tmp_path: Path) -> None:
 
 def test_the_environment_names_the_file(write, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("ZKBOOT_CONFIG", write('cluster = "from-file"\naws.bucket = "demo-bucket"\n'))
-    assert loading.load().cluster == "from-file"
-    assert loading.load(None, {"cluster": "from-flag"}).cluster == "from-flag"
+    assert loading.load_settings().cluster == "from-file"
+    assert loading.load_settings(None, {"cluster": "from-flag"}).cluster == "from-flag"
 
 
 def test_each_value_tells_its_origin(write) -> None:
     path = write('cluster = "demo"\n[aws]\nbucket = "demo-bucket"\n[zookeeper]\nextra = { admin.enableServer = false }\n')
-    origin = loading.load_with_origins(path, {"aws.region": "eu-west-1"}).origin
+    origin = loading.load_settings_with_origins(path, {"aws.region": "eu-west-1"}).describe_origin
     assert origin("cluster") == f"{path}:1"
     assert origin("aws.bucket") == f"{path}:3"
     assert origin("aws.region") == "--set"
@@ -265,8 +277,8 @@ def test_each_value_tells_its_origin(write) -> None:
 
 
 def test_missing_names_what_must_be_given(write) -> None:
-    assert loading.missing(None, {}) == ("cluster", "aws.bucket")
-    assert loading.missing(write('cluster = "demo"\n'), {}) == ("aws.bucket",)
+    assert loading.find_missing_required_keys(None, {}) == ("cluster", "aws.bucket")
+    assert loading.find_missing_required_keys(write('cluster = "demo"\n'), {}) == ("aws.bucket",)
 
 
 def test_every_key_has_a_line_of_help_and_every_section_its_keys() -> None:
@@ -278,4 +290,4 @@ def test_every_default_passes_its_own_rule() -> None:
     given = {
         name: str(key.default) for name, key in KEYS.items() if key.type in (int, float) or (key.type is str and key.default)
     }
-    assert loading.load(None, REQUIRED | given) == loading.load(None, REQUIRED)._replace(any_age=False)
+    assert loading.load_settings(None, REQUIRED | given) == loading.load_settings(None, REQUIRED)._replace(any_age=False)

@@ -26,7 +26,7 @@ MEMBERS = Configuration(1, (Server(1, "10.0.0.1"), Server(2, "10.0.0.2")))
 def new_disk(root: Path, given: dict[str, str]) -> NodeDisk:
     folders = {f"node.{name}_dir": f"{root}/{name}" for name in ("conf", "data", "state", "run")}
     (root / "zkboot.toml").write_text('cluster = "test"\n[aws]\nbucket = "bucket"\n')
-    disk = NodeDisk(loading.load(f"{root}/zkboot.toml", folders | given))
+    disk = NodeDisk(loading.load_settings(f"{root}/zkboot.toml", folders | given))
     disk.build_joiner(ClusterIdentity("c0ffee", 1), 2, MEMBERS)
     return disk
 
@@ -64,7 +64,7 @@ def test_a_new_member_takes_the_size_of_the_tree_from_the_leader(
 
 
 def test_without_a_leader_the_own_snapshot_tells(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(sizing, "USUAL_SNAP_COUNT", 10)
+    monkeypatch.setattr(sizing, "DEFAULT_SNAP_COUNT", 10)
     disk, folder = new_disk(tmp_path, {}), tmp_path / "data/version-2"
     folder.mkdir(exist_ok=True)
     write_snapshot(folder, 1, content=tree(*own(b""), *(znode(f"/{number}") for number in range(90))))

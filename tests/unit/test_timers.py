@@ -8,7 +8,7 @@ import pytest
 from zkboot.__main__ import main
 from zkboot.cli import boot_result
 from zkboot.host import timers
-from zkboot.settings.loading import load
+from zkboot.settings.loading import load_settings
 
 SYSTEMCTL = """#!/bin/sh
 echo "$@" >>{calls}
@@ -42,7 +42,7 @@ def systemctl(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     program.write_text(SYSTEMCTL.format(calls=calls))
     program.chmod(0o755)
     monkeypatch.setenv("PATH", str(folder))
-    monkeypatch.setattr(timers, "DROP_IN", f"{tmp_path}/units/zkboot-recover.timer.d/interval.conf")
+    monkeypatch.setattr(timers, "INTERVAL_DROP_IN_PATH", f"{tmp_path}/units/zkboot-recover.timer.d/interval.conf")
     return calls
 
 
@@ -84,19 +84,22 @@ def test_the_page_for_prometheus_is_switched_on_with_its_port(systemctl: Path) -
 
 
 def test_a_serving_node_tells_of_the_next_backup(monkeypatch: pytest.MonkeyPatch, settings_file: Path) -> None:
-    settings = load(str(settings_file), {})
+    settings = load_settings(str(settings_file), {})
     monkeypatch.setattr(boot_result, "serving", lambda settings: "serving as leader, server 1; the voters are 1")
     serves = "serving as leader, server 1; the voters are 1; recovery every minute"
     assert boot_result.ending(settings, backups=False) == serves
     assert boot_result.ending(settings, backups=True) == f"{serves}; next backup within 24 h"
-    assert boot_result.ending(load(None, {"backup.interval": "5400"}), backups=True) == f"{serves}; next backup within 90 min"
-    assert boot_result.ending(load(None, {"backup.interval": "0"}), backups=True) == (
+    assert (
+        boot_result.ending(load_settings(None, {"backup.interval": "5400"}), backups=True)
+        == f"{serves}; next backup within 90 min"
+    )
+    assert boot_result.ending(load_settings(None, {"backup.interval": "0"}), backups=True) == (
         f"{serves}; no backups, because backup.interval is 0"
     )
 
 
 def test_an_interval_of_ones_own_is_a_drop_in(systemctl: Path) -> None:
-    drop_in = Path(timers.DROP_IN)
+    drop_in = Path(timers.INTERVAL_DROP_IN_PATH)
     flags = ["timers", "--set", "node.service=systemd"]
     assert main([*flags, "--set", "timing.recover_interval=3"]) == 0
     assert drop_in.read_text().splitlines()[1:] == ["[Timer]", "OnUnitActiveSec=", "OnActiveSec=0", "OnUnitActiveSec=3"]
@@ -117,7 +120,7 @@ def test_an_interval_that_systemd_did_not_read_is_read_the_next_time(systemctl: 
 
 
 def test_recovery_runs_although_its_interval_cannot_be_written(systemctl: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    Path(timers.DROP_IN).parents[1].write_text("a file instead of the folder")
+    Path(timers.INTERVAL_DROP_IN_PATH).parents[1].write_text("a file instead of the folder")
     assert main(["timers", "--set", "node.service=systemd", "--set", "timing.recover_interval=3"]) == 1
     assert asked(systemctl) == ENABLED[1:]
     assert "the timers run, but perhaps not at the interval of timing.recover_interval: " in capsys.readouterr().err

@@ -125,14 +125,14 @@ def test_asking_nobody_and_those_who_are_not_there() -> None:
     ("memory", "heap"), [(0, "128m"), (512, "256m"), (1900, "896m"), (3 * 1024, "1536m"), (64 * 1024, "8192m")]
 )
 def test_heap(memory: int, heap: str) -> None:
-    assert sizing.heap(memory * MIB) == heap
+    assert sizing.compute_heap_size(memory * MIB) == heap
 
 
 @pytest.mark.parametrize(
     ("size", "tick", "limit"), [(0, 2000, 10), (1, 2000, 11), (20 * MIB, 2000, 11), (1024 * MIB, 2000, 62), (20 * MIB, 200, 20)]
 )
 def test_init_limit(size: int, tick: int, limit: int) -> None:
-    assert sizing.init_limit(size, tick) == limit
+    assert sizing.compute_init_limit(size, tick) == limit
 
 
 def test_zoo_cfg() -> None:

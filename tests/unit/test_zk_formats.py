@@ -107,7 +107,7 @@ def test_a_whole_record_that_is_longer_than_a_server_reads_is_no_damage(tmp_path
 
     If an operator lowers this setting on all nodes, zkboot must not archive every disk.
     """
-    monkeypatch.setattr(sizing, "OWN_RECORDS", 1_000_000)
+    monkeypatch.setattr(sizing, "INTERNAL_RECORD_HEADROOM_BYTES", 1_000_000)
     folder = tmp_path / "version-2"
     write_snapshot(folder, 0)
     path = write_log(folder, [E1 + 1])
@@ -116,7 +116,9 @@ def test_a_whole_record_that_is_longer_than_a_server_reads_is_no_damage(tmp_path
     with pytest.raises(UnknownFact, match=rf"{path}, offset \d+: a record of 2000032 bytes .*_maxbuffer to 1000016 or more"):
         read(tmp_path)
     assert (
-        folder_contents.DataFolderReader(str(tmp_path), str(tmp_path), sizing.longest_record(1_000_016)).read_contents().zxid
+        folder_contents.DataFolderReader(str(tmp_path), str(tmp_path), sizing.compute_max_record_bytes(1_000_016))
+        .read_contents()
+        .zxid
         == E1 + 2
     )
     path.write_bytes(path.read_bytes().replace(longer, longer[:-2] + b"xB"))

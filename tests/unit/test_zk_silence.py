@@ -11,9 +11,9 @@ import pytest
 
 from zkboot.errors import UnknownFact
 from zkboot.model import Mode
-from zkboot.monitoring import figures
+from zkboot.monitoring import metrics_collector
 from zkboot.node_protocols import ServerStats
-from zkboot.settings import loading, properties
+from zkboot.settings import loading, server_properties
 from zkboot.settings.keys import Settings
 from zkboot.zookeeper.config import dynamic_config, zoo_cfg
 from zkboot.zookeeper.process import procfs
@@ -24,7 +24,7 @@ OFF, ON = (0, 0), (1, 1500)
 
 def loaded(**given: object) -> Settings:
     overrides = {name.replace("__", "."): str(value) for name, value in given.items()}
-    return loading.load(None, {"cluster": "demo", "aws.bucket": "demo-bucket", **overrides})
+    return loading.load_settings(None, {"cluster": "demo", "aws.bucket": "demo-bucket", **overrides})
 
 
 def lines(settings: Settings) -> dict[str, str]:
@@ -49,10 +49,12 @@ def test_an_operators_own_timeout_is_kept(given: dict[str, object], limit: float
 
 def test_zoo_cfg_gains_only_the_wait_between_votes() -> None:
     assert lines(loaded()) == lines(loaded(timing__silence_limit=0)) | {"fastleader.maxNotificationInterval": "500"}
-    assert properties.LONGEST_WAIT not in lines(loaded(zookeeper__sync_limit=20))
+    assert server_properties.MAX_NOTIFICATION_INTERVAL_PROPERTY not in lines(loaded(zookeeper__sync_limit=20))
 
 
-@pytest.mark.parametrize("name", [properties.SHORTEST_WAIT, properties.LONGEST_WAIT])
+@pytest.mark.parametrize(
+    "name", [server_properties.MIN_NOTIFICATION_INTERVAL_PROPERTY, server_properties.MAX_NOTIFICATION_INTERVAL_PROPERTY]
+)
 def test_an_operators_own_wait_between_votes_is_kept(name: str) -> None:
     for given in ({f"zookeeper.extra.{name}": 900}, {"zookeeper.jvm_flags": f'["-Dzookeeper.{name}=900"]'}):
         assert lines(loaded(**given)) == lines(loaded(**given, timing__silence_limit=0))
@@ -99,8 +101,8 @@ def test_a_kernel_without_the_system_call_is_named(ends: Ends, monkeypatch: pyte
     monkeypatch.setattr(tcp_timeouts, "PIDFD_GETFD_SYSCALL", 100_000)
     with pytest.raises(UnknownFact, match=r"connections: Function not implemented; it needs Linux 5\.6.*silence_limit = 0"):
         tcp_timeouts.apply_to_quorum_connections(ends.settings)
-    monkeypatch.setattr(figures, "_ask_own", lambda *_: {"zk_server_state": "leader"})
-    assert ("SlowFailover", 1) in figures.measure(ends.settings, figures.HEALTHY, "127.0.0.1")
+    monkeypatch.setattr(metrics_collector, "_query_local_mntr", lambda *_: {"zk_server_state": "leader"})
+    assert ("SlowFailover", 1) in metrics_collector.collect_metrics(ends.settings, metrics_collector.HEALTHY_OUTCOME, "127.0.0.1")
     monkeypatch.undo()
     tcp_timeouts.apply_to_quorum_connections(ends.settings)
     assert tcp_timeouts.read_last_failure(ends.settings) == ""

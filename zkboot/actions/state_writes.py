@@ -12,8 +12,8 @@ from zkboot.policy.terms import server_id_of
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
-from zkboot.tls.levels import for_new_member
-from zkboot.tls.wish import of_newcomer
+from zkboot.tls.stage_selection import choose_desired_stage_for_joiner
+from zkboot.tls.tls_stages import choose_compatible_stage
 from zkboot.world import World
 
 
@@ -173,8 +173,9 @@ def build_own_claim(context: ActionContext, existing_claims: Mapping[int, Claim]
     other_stages = [
         TlsStage(claim.tls) for claim in existing_claims.values() if claim.instance_id != context.this_instance.instance_id
     ]
-    stage = for_new_member(
-        of_newcomer(context.settings.zookeeper, existing_claims.values(), restarting_instance_id), other_stages
+    stage = choose_compatible_stage(
+        choose_desired_stage_for_joiner(context.settings.zookeeper, existing_claims.values(), restarting_instance_id),
+        other_stages,
     )
     return Claim(
         context.this_instance.instance_id,

@@ -5,73 +5,79 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from zkboot.aws.session import asking, clients, code_of
+from zkboot.aws.session import get_error_code, get_shared_clients, translate_aws_errors
 from zkboot.errors import UnknownFact
 from zkboot.policy import dns_names
 from zkboot.policy.dns_names import RecordSet
 from zkboot.settings.keys import Settings
 from zkboot.world import DnsRecords
 
-TTL = 30  # how long a client may cache an address
-TYPES = ("A", "AAAA")
+TTL_SECONDS = 30  # how long a client may cache an address
+RECORD_TYPES = ("A", "AAAA")
 
 
-class Route53(DnsRecords):
+class Route53MemberNames(DnsRecords):
     """The members' DNS records in the hosted zone that the settings name."""
 
     def __init__(self, settings: Settings) -> None:
-        self._dns = settings.dns
-        self._clients = clients(settings.aws)
+        self._dns_settings = settings.dns
+        self._clients = get_shared_clients(settings.aws)
 
     def update_records(self, serving_addresses: dict[int, str], member_ids: frozenset[int]) -> str:
         """Change the records that differ from the wanted records.
 
         The records are listed on each call, because another leader may have changed them in the meantime.
         """
-        zone = self._dns.zone_id
-        name = self._dns.name
-        present = self._present()
-        edit = dns_names.plan_dns_changes(name, serving_addresses, member_ids, present.keys())
+        zone = self._dns_settings.zone_id
+        name = self._dns_settings.name
+        existing = self._list_member_record_sets()
+        edit = dns_names.plan_dns_changes(name, serving_addresses, member_ids, existing.keys())
         if not (edit.write or edit.delete):
             return ""
-        changes = [{"Action": "DELETE", "ResourceRecordSet": present[one]} for one in edit.delete]
-        changes += [{"Action": "UPSERT", "ResourceRecordSet": _as_record(one)} for one in edit.write]
-        with asking("route53:ChangeResourceRecordSets", f"{name} in the hosted zone {zone}"):
+        changes = [{"Action": "DELETE", "ResourceRecordSet": existing[record_set]} for record_set in edit.delete]
+        changes += [{"Action": "UPSERT", "ResourceRecordSet": _to_api_record_set(record_set)} for record_set in edit.write]
+        with translate_aws_errors("route53:ChangeResourceRecordSets", f"{name} in the hosted zone {zone}"):
             try:
-                self._route53.change_resource_record_sets(HostedZoneId=zone, ChangeBatch={"Changes": changes})
+                self._route53_client.change_resource_record_sets(HostedZoneId=zone, ChangeBatch={"Changes": changes})
             except ClientError as error:
-                if code_of(error) != "PriorRequestNotComplete":
+                if get_error_code(error) != "PriorRequestNotComplete":
                     raise
                 raise UnknownFact("Route 53 still works on an earlier change; the next turn writes the names") from error
         return f"; {name} now leads to {', '.join(sorted(serving_addresses.values()))}"
 
     def resolves_to(self, address: str) -> bool:
-        return any(address in one.addresses for one in self._present())
+        return any(address in record_set.addresses for record_set in self._list_member_record_sets())
 
-    def _present(self) -> dict[RecordSet, Any]:
+    def _list_member_record_sets(self) -> dict[RecordSet, Any]:
         """Return the record sets of the cluster's name and the servers' names, each with its form in Route 53's API.
 
         Route 53 cannot filter by prefix. It lists the records in the order of their names, from a start name on.
         """
-        first, _, rest = self._dns.name.partition(".")
-        own = re.compile(rf"{re.escape(first)}(-\d+)?\.{re.escape(rest)}\.?")
-        found = {}
-        for start, most in ((self._dns.name, len(TYPES)), (dns_names.server_dns_name(self._dns.name, 0), 300)):
-            with asking("route53:ListResourceRecordSets", f"the hosted zone {self._dns.zone_id}"):
-                answer = self._route53.list_resource_record_sets(
-                    HostedZoneId=self._dns.zone_id, StartRecordName=start, StartRecordType=TYPES[0], MaxItems=str(most)
+        first_label, _, domain = self._dns_settings.name.partition(".")
+        name_pattern = re.compile(rf"{re.escape(first_label)}(-\d+)?\.{re.escape(domain)}\.?")
+        record_sets = {}
+        for start_name, max_items in (
+            (self._dns_settings.name, len(RECORD_TYPES)),
+            (dns_names.server_dns_name(self._dns_settings.name, 0), 300),
+        ):
+            with translate_aws_errors("route53:ListResourceRecordSets", f"the hosted zone {self._dns_settings.zone_id}"):
+                response = self._route53_client.list_resource_record_sets(
+                    HostedZoneId=self._dns_settings.zone_id,
+                    StartRecordName=start_name,
+                    StartRecordType=RECORD_TYPES[0],
+                    MaxItems=str(max_items),
                 )
-            for record in answer["ResourceRecordSets"]:
-                if record["Type"] in TYPES and own.fullmatch(record["Name"]):
+            for record in response["ResourceRecordSets"]:
+                if record["Type"] in RECORD_TYPES and name_pattern.fullmatch(record["Name"]):
                     addresses = frozenset(value["Value"] for value in record.get("ResourceRecords", ()))
-                    found[RecordSet(record["Name"].rstrip("."), record["Type"], addresses)] = record
-        return found
+                    record_sets[RecordSet(record["Name"].rstrip("."), record["Type"], addresses)] = record
+        return record_sets
 
     @property
-    def _route53(self) -> Any:
-        return self._clients.client("route53")
+    def _route53_client(self) -> Any:
+        return self._clients.get_client("route53")
 
 
-def _as_record(one: RecordSet) -> dict[str, Any]:
-    values = [{"Value": address} for address in sorted(one.addresses)]
-    return {"Name": one.name, "Type": one.type, "TTL": TTL, "ResourceRecords": values}
+def _to_api_record_set(record_set: RecordSet) -> dict[str, Any]:
+    values = [{"Value": address} for address in sorted(record_set.addresses)]
+    return {"Name": record_set.name, "Type": record_set.type, "TTL": TTL_SECONDS, "ResourceRecords": values}

@@ -7,7 +7,7 @@ import re
 from typing import NamedTuple
 
 from zkboot.errors import UsageError
-from zkboot.settings import forms
+from zkboot.settings import string_formats
 
 URL_PATTERN = re.compile(r"s3://(?P<bucket>[^/@]+)(?:@(?P<as_of>[0-9]+))?/(?P<prefix>.+)")
 
@@ -28,7 +28,11 @@ class BackupLocation(NamedTuple):
 def parse_location(text: str) -> BackupLocation:
     """Parse the text form of a backup location. Raises UsageError."""
     url_match = URL_PATTERN.fullmatch(text) if text.isprintable() else None
-    if url_match is None or not forms.BUCKET.fits(url_match["bucket"]) or not forms.PREFIX.fits(url_match["prefix"]):
+    if (
+        url_match is None
+        or not string_formats.BUCKET_NAME.matches(url_match["bucket"])
+        or not string_formats.KEY_PREFIX.matches(url_match["prefix"])
+    ):
         raise UsageError(f"{text!r} is no place of backups", "write the bucket and the prefix, as in s3://BUCKET/backups/orders/")
     return BackupLocation(url_match["bucket"], url_match["prefix"], int(url_match["as_of"]) if url_match["as_of"] else None)
 

@@ -177,7 +177,7 @@ class SequenceVerifier:
 
 def max_loadable_record_bytes(settings: Settings) -> int:
     """Return the longest payload of a log entry that this node's server loads."""
-    return sizing.longest_record(settings.zookeeper.jute_maxbuffer)
+    return sizing.compute_max_record_bytes(settings.zookeeper.jute_maxbuffer)
 
 
 def has_extended_types(settings: Settings) -> bool:
@@ -192,7 +192,7 @@ def require_compatible_settings(manifest: Manifest, settings: Settings) -> None:
     if manifest.largest > max_loadable_record_bytes(settings):
         raise IncompatibleSettings(
             f"the backup {manifest.name} may hold records of {manifest.largest} bytes, and this node's server loads no more than"
-            f" {max_loadable_record_bytes(settings)}. Set zookeeper.jute_maxbuffer = {sizing.least_limit(manifest.largest)} or more, then run this"
+            f" {max_loadable_record_bytes(settings)}. Set zookeeper.jute_maxbuffer = {sizing.compute_min_jute_maxbuffer(manifest.largest)} or more, then run this"
             " again"
         )
     if manifest.extended_types and not has_extended_types(settings):

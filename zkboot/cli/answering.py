@@ -14,13 +14,13 @@ from collections.abc import Callable
 from contextlib import redirect_stdout
 from functools import partial
 
-from zkboot.aws.s3 import S3Store
+from zkboot.aws.s3_store import S3Store
 from zkboot.cli.command import Command, Document
 from zkboot.cli.shared import error_line, settings_of
 from zkboot.errors import EXIT_DONE, UsageError, ZkbootError
 from zkboot.loop import cycle_log
-from zkboot.monitoring import figures
-from zkboot.monitoring.logs.journal import INFO
+from zkboot.monitoring import metrics_collector
+from zkboot.monitoring.logs.journal import INFO_PRIORITY
 from zkboot.record import store as records
 from zkboot.remote.request import AGAIN, QUESTION, Answer, Question, Request, decoded, once
 from zkboot.settings.keys import Settings
@@ -70,7 +70,7 @@ class Operator(io.StringIO):
     def _to_log_group(self, text: str) -> None:
         if self._settings.aws.log_group:
             for line in filter(None, text.splitlines()):
-                figures.to_journal(escape_unprintable(line), "zkboot", INFO)
+                metrics_collector.send_to_journal(escape_unprintable(line), "zkboot", INFO_PRIORITY)
 
     def confirm(self, effect: str, plan: str, last: int | None) -> None:
         """Raise `ConfirmationNeeded` in the first run. In the second run, require the plan that the operator has confirmed."""

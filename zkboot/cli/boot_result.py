@@ -4,10 +4,10 @@ from contextlib import suppress
 
 from zkboot import files
 from zkboot.errors import SettingsError, UnknownFact, ZkbootError
-from zkboot.host.logs import where_to_look
+from zkboot.host.log_hints import format_troubleshooting_hint
 from zkboot.model import Mode
 from zkboot.settings.keys import Settings
-from zkboot.tls import wish
+from zkboot.tls import stage_selection
 from zkboot.zookeeper.config import dynamic_config, tls_files
 from zkboot.zookeeper.server import NodeServer
 
@@ -17,7 +17,7 @@ def why_plain_text(settings: Settings) -> str:
     with suppress(ZkbootError, OSError):
         installed = tls_files.read_state(settings.node.conf_dir)
         stage = (installed.level or 0) if installed else 0
-        reason = wish.why_off(settings.zookeeper, [stage])
+        reason = stage_selection.explain_why_tls_is_off(settings.zookeeper, [stage])
         if reason and serving(settings):
             return reason
     return ""
@@ -34,9 +34,9 @@ def ending(settings: Settings, *, backups: bool) -> str:
     except SettingsError:
         how = ""
     except UnknownFact as error:
-        return f"it is unknown whether this node serves ({error}); {recovery} continues: {where_to_look(settings)}"
+        return f"it is unknown whether this node serves ({error}); {recovery} continues: {format_troubleshooting_hint(settings)}"
     following = f"{recovery}; {next_backup(settings)}" if backups else recovery
-    return f"{how}; {following}" if how else f"not serving; {recovery} continues: {where_to_look(settings)}"
+    return f"{how}; {following}" if how else f"not serving; {recovery} continues: {format_troubleshooting_hint(settings)}"
 
 
 def serving(settings: Settings) -> str:

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from zkboot.cli.shared import buckets_of, loop, patience_of, settings_of, speaker, world
 from zkboot.errors import EXIT_DONE, ZkbootError, remaining_work_on_signal
-from zkboot.host.clock import NodeClock
+from zkboot.host.clock import SystemClock
 from zkboot.loop.lock import hold_node_lock
 from zkboot.settings.keys import Settings
 
@@ -43,7 +43,7 @@ def _back_up(settings: Settings, speak: Callable[[str], None]) -> None:
     from zkboot.upkeep import tasks
 
     if settings.backup.interval:
-        with hold_node_lock(f"{settings.node.state_dir}/backup", patience_of(settings), speak, NodeClock()):
+        with hold_node_lock(f"{settings.node.state_dir}/backup", patience_of(settings), speak, SystemClock()):
             tasks.run_first_backup_of_generation(world(settings), buckets_of(settings), settings, speak)
 
 

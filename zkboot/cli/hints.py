@@ -12,7 +12,7 @@ from contextlib import contextmanager
 from typing import NamedTuple
 
 from zkboot.errors import EndedBySignal, ZkbootError
-from zkboot.settings import secrets
+from zkboot.settings import redaction
 from zkboot.text import quote_for_shell
 
 ON_MEMBER = (
@@ -141,5 +141,5 @@ def place_of(options: Namespace) -> Hints:
     reading = tuple((flag, value) for flag, name in flags.items() if (value := getattr(options, name, None)))
     if not getattr(options, "cluster", None):
         return Hints(reading=reading)
-    overrides = tuple(secrets.without(f"{key}={value}") for key, value in options.set.items())
+    overrides = tuple(redaction.redact_text(f"{key}={value}") for key, value in options.set.items())
     return Hints(options.cluster, options.region or "", overrides, getattr(options, "copies", False), reading)

@@ -8,15 +8,15 @@ import time
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
-from zkboot.aws.logs import LogGroup, StoredEvent
+from zkboot.aws.cloudwatch_logs import LogGroup, StoredLogEvent
 from zkboot.cli.shared import expect_node
 from zkboot.errors import UnknownFact, UsageError
-from zkboot.monitoring.logs.journal import METRICS
+from zkboot.monitoring.logs.journal import METRICS_STREAM
 from zkboot.remote import discovery
 from zkboot.remote.progress import UNIT as REQUEST
 from zkboot.restore import time_parser
 from zkboot.settings.keys import Aws
-from zkboot.settings.loading import load
+from zkboot.settings.loading import load_settings
 from zkboot.text import escape_unprintable, format_time_with_ms
 
 # Lines that show neither a decision nor a problem: ZooKeeper's lines below WARN, and the frames of a stack trace.
@@ -87,12 +87,12 @@ def instant_of(text: str, now: float) -> int:
     return max(round(time_parser.parse_time(text, now) * 1000), 0)
 
 
-def tell(asked: Asked) -> Iterator[StoredEvent]:
+def tell(asked: Asked) -> Iterator[StoredLogEvent]:
     """Return the matching events in the order of time. With --follow, a late event is shown when it arrives."""
     return _read(asked) if asked.all or asked.unit else _without_elections(_read(asked))
 
 
-def _read(asked: Asked) -> Iterator[StoredEvent]:
+def _read(asked: Asked) -> Iterator[StoredLogEvent]:
     """Yield each wanted event once.
 
     A failed request does not end --follow, unless it is the first request: then the query itself may be wrong. Expired
@@ -105,11 +105,11 @@ def _read(asked: Asked) -> Iterator[StoredEvent]:
     failure = ""
     while True:
         try:
-            for told in group.read(since, asked.until, asked.instance):
+            for told in group.read_events(since, asked.until, asked.instance):
                 if told.id not in seen and _wanted(asked, told):
                     yield told
                 if asked.follow:
-                    seen[told.id] = told.time
+                    seen[told.id] = told.timestamp_ms
             begun = True
             failure = ""
         except UnknownFact as error:
@@ -133,7 +133,7 @@ def lines(asked: Asked, in_json: bool) -> Iterator[str]:
     return map(as_json if in_json else as_text, tell(asked))
 
 
-def _by_instance(events: Iterable[StoredEvent]) -> Iterator[str]:
+def _by_instance(events: Iterable[StoredLogEvent]) -> Iterator[str]:
     """Yield each instance's lines below the instance's id. The lines are indented, so that no line can pass for an id."""
     boots: dict[str, list[str]] = {}
     for told in events:
@@ -142,7 +142,7 @@ def _by_instance(events: Iterable[StoredEvent]) -> Iterator[str]:
         yield from (escape_unprintable(line, "\t") for line in (f"{instance}:", *(f"  {line}" for line in boot)))
 
 
-def as_text(told: StoredEvent) -> str:
+def as_text(told: StoredLogEvent) -> str:
     """Format an event with its time, instance and unit in front of each line.
 
     Clients wrote parts of the message. With the prefix, no line can pass for a line of another instance.
@@ -150,14 +150,14 @@ def as_text(told: StoredEvent) -> str:
     instance, unit = _parts(told)
     lines = OWN_TIME.sub("", told.message.removeprefix(f"{unit}: ")).rstrip("\n").split("\n")
     return "\n".join(
-        escape_unprintable(f"{format_time_with_ms(told.time / 1000)} {instance} {unit}: {line}", "\t") for line in lines
+        escape_unprintable(f"{format_time_with_ms(told.timestamp_ms / 1000)} {instance} {unit}: {line}", "\t") for line in lines
     )
 
 
-def as_json(told: StoredEvent) -> str:
+def as_json(told: StoredLogEvent) -> str:
     instance, unit = _parts(told)
     return json.dumps(
-        {"time": format_time_with_ms(told.time / 1000), "instance": instance, "unit": unit, "message": told.message}
+        {"time": format_time_with_ms(told.timestamp_ms / 1000), "instance": instance, "unit": unit, "message": told.message}
     )
 
 
@@ -169,14 +169,14 @@ def _where(options: argparse.Namespace) -> tuple[Aws, str]:
     if options.cluster is not None:
         return discovery.access(options.region, options.cluster), options.log_group or f"/zkboot/{options.cluster}"
     expect_node(options)
-    settings = load(options.config, options.set)
+    settings = load_settings(options.config, options.set)
     group = options.log_group or settings.aws.log_group
     if not group:
         raise UsageError("aws.log_group is not set, so this cluster sends no logs", "to read another log group, add --log-group")
     return settings.aws._replace(region=options.region or settings.aws.region), group
 
 
-def _wanted(asked: Asked, told: StoredEvent) -> bool:
+def _wanted(asked: Asked, told: StoredLogEvent) -> bool:
     """Whether the query shows this event.
 
     By default, decisions and problems are shown; with --all, everything except the metrics. If the operator named a unit, all of
@@ -189,13 +189,13 @@ def _wanted(asked: Asked, told: StoredEvent) -> bool:
     if asked.unit:
         is_named_unit = unit == asked.unit or (asked.unit, unit) == (BOOT, FORMER_BOOT)
         return is_named_unit and not (asked.boots and routine)
-    return unit != METRICS and (asked.all or not routine)
+    return unit != METRICS_STREAM and (asked.all or not routine)
 
 
-def _without_elections(events: Iterable[StoredEvent]) -> Iterator[StoredEvent]:
+def _without_elections(events: Iterable[StoredLogEvent]) -> Iterator[StoredLogEvent]:
     """Drop each warning that is routine in an election, and the exception that belongs to the warning."""
     after_routine = set[str]()  # streams whose last warning was routine
-    held: dict[str, StoredEvent] = {}  # by stream: a warning that is shown or dropped by the cause in its next line
+    held: dict[str, StoredLogEvent] = {}  # by stream: a warning that is shown or dropped by the cause in its next line
     for told in events:
         warning = held.pop(told.stream, None)
         refused = warning is not None and told.message.startswith(NOT_LISTENING)
@@ -212,6 +212,6 @@ def _without_elections(events: Iterable[StoredEvent]) -> Iterator[StoredEvent]:
     yield from held.values()
 
 
-def _parts(told: StoredEvent) -> tuple[str, str]:
+def _parts(told: StoredLogEvent) -> tuple[str, str]:
     instance, _, unit = told.stream.partition("/")
     return instance, REQUEST if unit.startswith(REQUEST) else unit

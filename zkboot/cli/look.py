@@ -13,9 +13,9 @@ from zkboot.cli.command import FROM_ANYWHERE, REGION, Document, Group, OnMember,
 from zkboot.cli.hints import place_of
 from zkboot.cli.shared import bucket_of, error_line, print_as, runs_longer, settings_of, speaker, world
 from zkboot.errors import EXIT_DONE, UnknownFact, UsageError
-from zkboot.settings import secrets
-from zkboot.settings.keys import EXTRA, KEYS
-from zkboot.settings.loading import load_with_origins
+from zkboot.settings import redaction
+from zkboot.settings.keys import EXTRA_PROPERTIES_KEY, KEYS
+from zkboot.settings.loading import load_settings_with_origins
 from zkboot.text import escape_unprintable, format_table
 
 
@@ -162,10 +162,10 @@ def config(options: Namespace) -> int:
 
     It also checks all settings, and names each problem with its file, line and key.
     """
-    loaded = load_with_origins(options.config, options.set)
-    values = {key: attrgetter(key)(loaded.settings) for key in KEYS if key != EXTRA}
-    values |= {f"{EXTRA}.{name}": value for name, value in loaded.settings.zookeeper.extra.items()}
-    rows = [(key, _without_secrets(key, value), loaded.origin(key)) for key, value in values.items()]
+    loaded = load_settings_with_origins(options.config, options.set)
+    values = {key: attrgetter(key)(loaded.settings) for key in KEYS if key != EXTRA_PROPERTIES_KEY}
+    values |= {f"{EXTRA_PROPERTIES_KEY}.{name}": value for name, value in loaded.settings.zookeeper.extra.items()}
+    rows = [(key, _without_secrets(key, value), loaded.describe_origin(key)) for key, value in values.items()]
     if options.json:
         print(*(json.dumps({"key": key, "value": value, "origin": origin}) for key, value, origin in rows), sep="\n")
     else:
@@ -176,8 +176,8 @@ def config(options: Namespace) -> int:
 def _without_secrets(name: str, value: object) -> object:
     """Return a setting's value without passwords. `aws.secret` is no secret itself, but the name of a parameter."""
     if isinstance(value, tuple):
-        return [secrets.without(one) for one in value]
-    return secrets.hidden("" if name in KEYS else name, value)
+        return [redaction.redact_text(one) for one in value]
+    return redaction.redact_value("" if name in KEYS else name, value)
 
 
 @command(Group.LOOK, "zkboot version")

@@ -43,7 +43,7 @@ def restart(options: Namespace) -> int:
 
 def _with_new_password(options: Namespace) -> int:
     """Write a new super password with the operator's credentials, then let a member begin the rolling restart."""
-    from zkboot.aws.s3 import S3Store
+    from zkboot.aws.s3_store import S3Store
     from zkboot.cli import sending
     from zkboot.operator import restart as rolling
     from zkboot.remote import verdict
@@ -84,7 +84,7 @@ def client(options: Namespace) -> int:
     first. The members refuse a revoked certificate within a minute, and `revoke` exits with 3 if it cannot tell them. Open
     connections last until `zkboot restart`.
     """
-    from zkboot.aws.s3 import S3Store
+    from zkboot.aws.s3_store import S3Store
     from zkboot.operator import clients
 
     if bool(options.name) == (options.task == "list"):

@@ -21,10 +21,10 @@ from zkboot.cli.shared import (
     world,
 )
 from zkboot.errors import EXIT_DONE, EXIT_FAILED, UsageError, ZkbootError
-from zkboot.host.clock import NodeClock
+from zkboot.host.clock import SystemClock
 from zkboot.loop.lock import hold_node_lock
 from zkboot.settings.keys import Settings
-from zkboot.settings.loading import load_with_origins, missing
+from zkboot.settings.loading import find_missing_required_keys, load_settings_with_origins
 
 
 def _host(text: str) -> str:
@@ -67,19 +67,19 @@ def adopt(options: Namespace) -> int:
             return _check(options)
     settings = settings_of(options)
     if options.through:
-        loaded = load_with_origins(options.config, options.set)
+        loaded = load_settings_with_origins(options.config, options.set)
 
         def given(name: str) -> bool:
-            return loaded.origin(name) != "default"
+            return loaded.describe_origin(name) != "default"
 
         tls = world(settings).tls.client_options()
-        for change in adoption_checks.require_adoptable(settings, options.through, given, loaded.file, tls):
+        for change in adoption_checks.require_adoptable(settings, options.through, given, loaded.path, tls):
             speaker(options)(f"this server changes: {change}")
         confirm(options, settings, "puts this node's data and server under zkboot's control, and starts the server")
         adoption_checks.require_former_server_stopped(settings)  # the operator may have taken long to confirm
         return loop(options, lambda w, s, tell: adoptions.adopt_live_member(w, s, tell, options.through))
     confirm(options, settings, "moves the cluster to this node's Auto Scaling group")
-    with hold_node_lock(settings.node.state_dir, patience_of(settings), speaker(options), NodeClock()):
+    with hold_node_lock(settings.node.state_dir, patience_of(settings), speaker(options), SystemClock()):
         speaker(options)(adoptions.move_cluster_to_this_group(world(settings), settings))
     return EXIT_DONE
 
@@ -92,14 +92,14 @@ def _check(options: Namespace) -> int:
     from zkboot.migrate import adopt as adoptions
     from zkboot.migrate import adoption_checks, former_server, former_settings
 
-    unnamed = dict.fromkeys(missing(options.config, options.set), "unnamed")
-    loaded = load_with_origins(options.config, {**options.set, **unnamed})
+    unnamed = dict.fromkeys(find_missing_required_keys(options.config, options.set), "unnamed")
+    loaded = load_settings_with_origins(options.config, {**options.set, **unnamed})
 
     def given(name: str) -> bool:
-        return loaded.origin(name) != "default"
+        return loaded.describe_origin(name) != "default"
 
     def having(more: dict[str, str]) -> Settings:
-        return load_with_origins(options.config, {**options.set, **unnamed, **more}).settings
+        return load_settings_with_origins(options.config, {**options.set, **unnamed, **more}).settings
 
     former = former_server.find_former_server(loaded.settings.node)
     place = {
@@ -114,7 +114,7 @@ def _check(options: Namespace) -> int:
     obstacles = found.obstacles
     if unnamed:
         obstacles.append(
-            f"AWS was not checked: when the stack exists, write {', '.join(unnamed)} and aws.group into {loaded.file}"
+            f"AWS was not checked: when the stack exists, write {', '.join(unnamed)} and aws.group into {loaded.path}"
         )
     try:
         settings = having(lacking)
@@ -134,7 +134,7 @@ def _check(options: Namespace) -> int:
         if lines:
             print(f"\n{title}:", *lines, sep="\n- ")
     if lacking:
-        print(f"\n{adoption_checks.describe_settings_to_add(lacking, loaded.file)}")
+        print(f"\n{adoption_checks.describe_settings_to_add(lacking, loaded.path)}")
     if obstacles or lacking:
         print("\nNot ready: leave the server running, and check again afterwards.")
         return EXIT_FAILED

@@ -33,7 +33,7 @@ def status(told: Status) -> str:
         (f"rolling restart: still to restart are {', '.join(sorted(seen.instances_due_for_restart))}",)
         if seen.instances_due_for_restart
         else (),
-        told.tls.lines() if told.tls else (),
+        told.tls.format_lines() if told.tls else (),
         _reports(seen),
         _group(seen),
         _own(seen.observation),

@@ -20,7 +20,7 @@ from zkboot.cli.hints import place_of
 from zkboot.cli.shared import error_line
 from zkboot.errors import EXIT_DONE, EXIT_FAILED, EndedBySignal, UsageError, ZkbootError
 from zkboot.loop import cycle_log
-from zkboot.settings import secrets
+from zkboot.settings import redaction
 
 EXIT_CODES = """\
 exit codes:
@@ -111,7 +111,7 @@ def parse(argv: list[str]) -> argparse.Namespace:
     """Parse the command line into command, config, set (a dict), json, debug and the command's options. Raises UsageError."""
     options, rest = _parser().parse_known_args(_command_first(argv))
     if rest:
-        unknown = secrets.without(" ".join(rest))
+        unknown = redaction.redact_text(" ".join(rest))
         raise UsageError(f"zkboot {options.command} does not know {unknown}", f"see zkboot {options.command} --help")
     options.set = dict(map(_override, options.set))
     return options
@@ -126,7 +126,7 @@ def _command_first(argv: list[str]) -> list[str]:
             return _command_first([*argv[:place], *argv[place + 1 :], "--help"])
         if word not in COMMANDS:
             guess = "".join(f" (did you mean {name}?)" for name in get_close_matches(word, COMMANDS, 1))
-            raise UsageError(f"there is no command {secrets.without(word)}{guess}", "see zkboot --help")
+            raise UsageError(f"there is no command {redaction.redact_text(word)}{guess}", "see zkboot --help")
         return [word, *argv[:place], *argv[place + 1 :]]
     return ["version"] if argv == ["--version"] else argv
 
@@ -136,9 +136,9 @@ def _dispatch(options: argparse.Namespace, argv: list[str]) -> int:
     if getattr(options, "cluster", None) is None and chosen is not look.clusters and not places.needs_no_cluster(options):
         return chosen(options)
 
-    from zkboot.aws import own_machine
+    from zkboot.aws import operator_mode
 
-    with own_machine.operating(), place_of(options).in_errors():
+    with operator_mode.enter_operator_mode(), place_of(options).in_errors():
         if chosen.on_member and options.cluster is not None and chosen.on_member.when(options):
             from zkboot.cli import sending
 
@@ -164,7 +164,7 @@ class Parser(argparse.ArgumentParser):
         super().__init__(*given, **{"formatter_class": argparse.RawDescriptionHelpFormatter, "allow_abbrev": False, **more})
 
     def error(self, message: str) -> NoReturn:
-        raise UsageError(secrets.without(message), f"see {self.prog} --help")
+        raise UsageError(redaction.redact_text(message), f"see {self.prog} --help")
 
 
 def _parser() -> argparse.ArgumentParser:
@@ -209,5 +209,5 @@ def _add_common(parser: argparse.ArgumentParser) -> None:
 def _override(text: str) -> tuple[str, str]:
     key, equals, value = text.partition("=")
     if not equals:
-        raise UsageError(f"--set {secrets.without(text)}:", "write KEY=VALUE, such as zookeeper.tick_time=1000")
+        raise UsageError(f"--set {redaction.redact_text(text)}:", "write KEY=VALUE, such as zookeeper.tick_time=1000")
     return key.strip(), value

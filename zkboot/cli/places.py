@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from zkboot.backup.backup_location import BackupLocation, parse_location
 from zkboot.cli.shared import buckets_of, expect_node, settings_of, show_progress, world
 from zkboot.errors import SettingsError, UsageError
-from zkboot.settings import forms
+from zkboot.settings import string_formats
 from zkboot.settings.keys import Settings
 
 if TYPE_CHECKING:
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 def opened(options: Namespace) -> tuple[Settings, "BackupRepository"]:
     """Return the command's own settings, and the repository that the flags name. Raises UsageError."""
-    from zkboot.aws import places
+    from zkboot.aws import backup_locations
 
     as_of = _second_of(options.as_of)
     if options.place is not None:
@@ -28,10 +28,12 @@ def opened(options: Namespace) -> tuple[Settings, "BackupRepository"]:
                 raise UsageError(f"--from names the time @{place.as_of}, and --as-of another one:", "remove one of them")
             place = place._replace(as_of=as_of)
         settings = _settings_for(options, place)
-        return settings, places.read_only(settings, place)
+        return settings, backup_locations.open_read_only_repository(settings, place)
     settings = settings_of(options)
     own = _own_repository(options, settings)
-    return settings, own if as_of is None else places.read_only(settings, own.location._replace(as_of=as_of))
+    return settings, own if as_of is None else backup_locations.open_read_only_repository(
+        settings, own.location._replace(as_of=as_of)
+    )
 
 
 def open_cluster_backups(options: Namespace) -> tuple[Settings, "BackupRepository", str]:
@@ -57,7 +59,7 @@ def meant(options: Namespace, repository: "BackupRepository") -> str | None:
     from zkboot.restore.source_selection import find_only_cluster_id
 
     if options.of is not None:
-        if not forms.NAME.fits(options.of):
+        if not string_formats.CLUSTER_NAME.matches(options.of):
             raise UsageError(f"--of {options.of!r}: this is no cluster id", "`zkboot backups --json` shows the ids")
         return str(options.of)
     if options.place is None:

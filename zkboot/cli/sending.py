@@ -8,7 +8,7 @@ from collections.abc import Callable
 from functools import partial
 from uuid import uuid4
 
-from zkboot.aws.s3 import S3Store
+from zkboot.aws.s3_store import S3Store
 from zkboot.cli.command import Document, OnMember
 from zkboot.cli.hints import place_of
 from zkboot.cli.shared import confirm, nothing_done, settings_of

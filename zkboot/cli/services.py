@@ -9,10 +9,10 @@ from zkboot import __version__
 from zkboot.cli.command import Group, command, option
 from zkboot.cli.shared import loop, settings_of, speaker, stopped_by_signal, world
 from zkboot.errors import EXIT_DONE, SettingsError
-from zkboot.host.clock import NodeClock
+from zkboot.host.clock import SystemClock
 from zkboot.loop.lock import hold_node_lock, is_lock_awaited
 from zkboot.settings.keys import Settings
-from zkboot.settings.loading import load
+from zkboot.settings.loading import load_settings
 
 if TYPE_CHECKING:
     from zkboot.loop.cycle import CycleLogger
@@ -62,11 +62,11 @@ def timers(options: Namespace) -> int:
         settings = settings_of(options)
     except SettingsError as error:
         # `zkboot bootstrap` has named the problem. Recovery runs all the same, so it continues once the settings are right.
-        raise SettingsError(timers.without_settings()) from error
-    enabled = timers.enable(settings)
+        raise SettingsError(timers.enable_timers_without_settings()) from error
+    enabled = timers.enable_timers(settings)
     if why := boot_result.why_plain_text(settings):
         speaker(options)(f"WARNING: {why}")
-    speaker(options)(boot_result.ending(settings, backups=timers.BACKUP in enabled))
+    speaker(options)(boot_result.ending(settings, backups=timers.BACKUP_TIMER in enabled))
     return EXIT_DONE
 
 
@@ -102,8 +102,8 @@ def stream(options: Namespace) -> int:
     zkboot-stream.service runs this on every member. It gives point-in-time recovery, and an RPO of seconds. Only committed
     transactions are sent. While the bucket cannot be reached, they stay in the server's log, and are sent later.
     """
-    from zkboot.aws.backups import of_second_bucket
-    from zkboot.aws.segments import Segments
+    from zkboot.aws.backup_bucket import derive_copy_bucket_settings
+    from zkboot.aws.segment_bucket import S3SegmentStore
     from zkboot.stream import log_shipping
 
     settings = settings_of(options)
@@ -112,9 +112,9 @@ def stream(options: Namespace) -> int:
         speak("no transactions are sent, because backup.stream is off")
         return EXIT_DONE
     stop = stopped_by_signal()
-    buckets = [Segments(settings)]
+    buckets = [S3SegmentStore(settings)]
     if settings.backup.copy_bucket:
-        buckets.append(Segments(of_second_bucket(settings)))
+        buckets.append(S3SegmentStore(derive_copy_bucket_settings(settings)))
     speak(f"sending transactions to {' and '.join(found.bucket for found in buckets)}")
     log_shipping.ship_until_stopped(settings, buckets, speak, stop)
     return EXIT_DONE
@@ -127,21 +127,21 @@ def ship(options: Namespace) -> int:
     zkboot-logs.service runs this until it is stopped. It continues after the last line that it sent, and each line arrives at
     least once. While AWS cannot be reached, the lines stay in the journal, up to the journal's size limit (journald.conf).
     """
-    from zkboot.aws.imds import Imds
-    from zkboot.aws.logs import LogGroup
-    from zkboot.monitoring.logs.ship import Shipper
+    from zkboot.aws.cloudwatch_logs import LogGroup
+    from zkboot.aws.imds import ImdsClient
+    from zkboot.monitoring.logs.log_shipper import JournalShipper
 
-    settings = load(options.config, options.set)
+    settings = load_settings(options.config, options.set)
     speak = speaker(options)
     if not settings.aws.log_group:
         speak("no logs are sent, because aws.log_group is not set")
         return EXIT_DONE
     stop = stopped_by_signal()
-    instance = Imds(settings.aws.metadata_endpoint).instance_id()
+    instance = ImdsClient(settings.aws.metadata_endpoint).read_instance_id()
     # The systemd unit has its own user and its own folder (StateDirectory=).
     place = f"{os.environ.get('STATE_DIRECTORY') or settings.node.state_dir}/shipped.json"
     speak(f"sending the journal to {settings.aws.log_group}, as {instance}/UNIT")
-    Shipper(LogGroup(settings.aws, settings.aws.log_group), f"{instance}/", place, speak, stop.is_set).run()
+    JournalShipper(LogGroup(settings.aws, settings.aws.log_group), f"{instance}/", place, speak, stop.is_set).ship_until_stopped()
     return EXIT_DONE
 
 
@@ -158,6 +158,6 @@ def shutdown(options: Namespace) -> int:
 
     settings = settings_of(options)
     speak = speaker(options)
-    with hold_node_lock(settings.node.state_dir, 10.0, speak, NodeClock()):
+    with hold_node_lock(settings.node.state_dir, 10.0, speak, SystemClock()):
         speak(shut_down_node(world(settings)._replace(disk=NodeDisk(settings, SealOnlyVerifier)), settings))
     return EXIT_DONE

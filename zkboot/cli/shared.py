@@ -15,12 +15,12 @@ from zkboot import files
 from zkboot.backup.store import ObjectStore
 from zkboot.cli.hints import place_of
 from zkboot.errors import DamagedData, EndedBySignal, SettingsError, UsageError, ZkbootError, remaining_work_on_signal
-from zkboot.host.clock import NodeClock
+from zkboot.host.clock import SystemClock
 from zkboot.loop import cycle_log
 from zkboot.loop.lock import hold_node_lock
 from zkboot.settings import aws_keys
 from zkboot.settings.keys import Settings
-from zkboot.settings.loading import DEFAULT_PATH, load_with_origins
+from zkboot.settings.loading import DEFAULT_SETTINGS_PATH, load_settings_with_origins
 
 if TYPE_CHECKING:
     from zkboot.loop.cycle import CycleResult
@@ -32,20 +32,20 @@ T = TypeVar("T")
 
 def world(settings: Settings) -> "World":
     """Build this node's `World` from the real adapters: AWS, the server, the disk, the clock and the backups."""
-    from zkboot.aws import places
-    from zkboot.aws.group import AutoScaling, node_metadata
-    from zkboot.aws.route53 import Route53
-    from zkboot.aws.s3 import S3Store
+    from zkboot.aws import backup_locations
+    from zkboot.aws.auto_scaling import AutoScalingGroupClient, create_metadata_client
+    from zkboot.aws.route53 import Route53MemberNames
+    from zkboot.aws.s3_store import S3Store
     from zkboot.restore.node_backups import NodeBackups
-    from zkboot.tls.node import NodeTls
+    from zkboot.tls.node_tls import NodeTlsManager
     from zkboot.world import NO_DNS_RECORDS, World
     from zkboot.zookeeper.disk import NodeDisk
     from zkboot.zookeeper.process.join_diagnostics import NodeJoinDiagnostics
     from zkboot.zookeeper.server import NodeServer
 
-    metadata = node_metadata(settings)
+    metadata = create_metadata_client(settings)
     store = S3Store(settings)
-    tls = NodeTls(settings, store, metadata, NodeClock())
+    tls = NodeTlsManager(settings, store, metadata, SystemClock())
 
     def back_up(tell: Callable[[str], None]) -> None:
         from zkboot.upkeep import tasks
@@ -54,16 +54,19 @@ def world(settings: Settings) -> "World":
 
     return World(
         store=store,
-        group=AutoScaling(settings, metadata),
+        group=AutoScalingGroupClient(settings, metadata),
         metadata=metadata,
         server=NodeServer(
-            settings, tls, lambda: store.get_secret(settings.aws.secret), lambda: store.former_secret(settings.aws.secret)
+            settings,
+            tls,
+            lambda: store.get_secret(settings.aws.secret),
+            lambda: store.read_previous_secret_version(settings.aws.secret),
         ),
         disk=NodeDisk(settings),
-        clock=NodeClock(),
-        backups=NodeBackups(places.buckets(settings, quick=True), settings, back_up),
+        clock=SystemClock(),
+        backups=NodeBackups(backup_locations.open_cluster_buckets(settings, fail_fast=True), settings, back_up),
         tls=tls,
-        dns=Route53(settings) if settings.dns.name else NO_DNS_RECORDS,
+        dns=Route53MemberNames(settings) if settings.dns.name else NO_DNS_RECORDS,
         diagnostics=NodeJoinDiagnostics(settings),
     )
 
@@ -73,9 +76,9 @@ def bucket_of(settings: Settings) -> ObjectStore:
 
 
 def buckets_of(settings: Settings) -> "BackupBuckets":
-    from zkboot.aws import places
+    from zkboot.aws import backup_locations
 
-    return places.buckets(settings)
+    return backup_locations.open_cluster_buckets(settings)
 
 
 def patience_of(settings: Settings) -> float:
@@ -93,7 +96,7 @@ def loop(
 ) -> int:
     """Hold the node's lock, run a command of the reconciliation loop, and log the message of each cycle."""
     settings = settings_of(options)
-    clock = NodeClock()
+    clock = SystemClock()
     speak = speaker(options)
 
     quiet = getattr(options, "quiet", False)
@@ -162,24 +165,26 @@ def _write_settings_error(here: "World", settings: Settings, error: SettingsErro
 
 def _write_figures(settings: Settings, turn: "CycleResult") -> None:
     from zkboot.model import Action, ReasonCode, Unknown
-    from zkboot.monitoring import figures
+    from zkboot.monitoring import metrics_collector
 
     seen = turn.observation
     decision = turn.decision
     quorum = None if seen is None or isinstance(seen.quorum, Unknown) else seen.quorum is not None
     reason = "" if decision.action is Action.HEALTHY else turn.message
     unknown = seen is not None and isinstance(seen.record, Unknown)
-    verdict = figures.Verdict(decision.row, decision.action, quorum, decision.action is Action.HALT, reason, unknown)
+    verdict = metrics_collector.CycleOutcome(
+        decision.row, decision.action, quorum, decision.action is Action.HALT, reason, unknown
+    )
     code = decision.code or (ReasonCode.BLOCKED if turn.blocker else ReasonCode.NONE)
     detail = decision.detail or turn.blocker
-    figures.write(settings, verdict._replace(code=code, detail=detail, choices=decision.choices))
+    metrics_collector.publish_metrics(settings, verdict._replace(code=code, detail=detail, choices=decision.choices))
 
 
 @contextmanager
 def backup_lock(options: argparse.Namespace, settings: Settings) -> Iterator[None]:
     """Hold the lock for backups. This lock is not the node's lock, so recovery continues during a long backup."""
     show_progress(options)
-    with hold_node_lock(f"{settings.node.state_dir}/backup", 0.0, speaker(options), NodeClock()):
+    with hold_node_lock(f"{settings.node.state_dir}/backup", 0.0, speaker(options), SystemClock()):
         yield
 
 
@@ -193,20 +198,22 @@ def settings_of(options: argparse.Namespace) -> Settings:
         if options.region or getattr(options, "instance", None) is not None:  # the command would act on this node instead
             raise UsageError("--instance and --region work only with --cluster", "add --cluster NAME")
         expect_node(options)
-    loaded = load_with_origins(options.config, options.set)
+    loaded = load_settings_with_origins(options.config, options.set)
     state_dir = loaded.settings.node.state_dir
-    if loaded.keys is None:
-        aws_keys.forget(state_dir)
+    if loaded.access_keys is None:
+        aws_keys.delete_credentials_file(state_dir)
         return loaded.settings
     with files.os_errors_as_unknown_fact():
-        aws_keys.keep(state_dir, loaded.keys)
-        print(f"zkboot: {aws_keys.warning(loaded.file, state_dir)}", file=sys.stderr)
+        aws_keys.write_credentials_file(state_dir, loaded.access_keys)
+        print(f"zkboot: {aws_keys.format_access_key_warning(loaded.path, state_dir)}", file=sys.stderr)
     return loaded.settings
 
 
 def expect_node(options: argparse.Namespace) -> None:
     """Raise SettingsError if this machine has no settings of a cluster, and the command line gives none."""
-    if not (options.config or options.set or os.environ.get("ZKBOOT_CONFIG") or os.path.exists(os.path.dirname(DEFAULT_PATH))):
+    if not (
+        options.config or options.set or os.environ.get("ZKBOOT_CONFIG") or os.path.exists(os.path.dirname(DEFAULT_SETTINGS_PATH))
+    ):
         advice = f"name it, zkboot {options.command} --cluster NAME --region REGION"
         raise SettingsError("this machine has no settings of a cluster:", advice)
 

@@ -12,7 +12,7 @@ from zkboot.backup import age_file
 from zkboot.backup.repository import BackupRepository
 from zkboot.backup.store import ObjectStore
 from zkboot.errors import EXIT_DONE, EXIT_HALTED, EXIT_WAITING
-from zkboot.host.clock import NodeClock
+from zkboot.host.clock import SystemClock
 from zkboot.loop import pause, quick_check
 from zkboot.loop.cycle import CycleResult, plan_cycle
 from zkboot.loop.node_state import NodeState
@@ -25,8 +25,8 @@ from zkboot.policy.terms import failure_tolerance
 from zkboot.settings.keys import Settings
 from zkboot.stream import upload_progress
 from zkboot.text import format_duration
-from zkboot.tls import wish
-from zkboot.tls.problems import find_auth_problem
+from zkboot.tls import stage_selection
+from zkboot.tls.auth_problems import find_auth_problem
 from zkboot.tls.status import TlsStatus
 from zkboot.upkeep import schedule
 from zkboot.world import World
@@ -121,7 +121,7 @@ def gather(world: World, settings: Settings, store: ObjectStore) -> Status:
     servers = quorum.configuration.servers if isinstance(quorum, Quorum) else ()
     claims = seen.record.members if seen and isinstance(seen.record, ClusterRecord) else {}
     with files.os_errors_as_unknown_fact():
-        days = tls_files.days_until_expiry(settings.node.conf_dir, NodeClock().now())
+        days = tls_files.days_until_expiry(settings.node.conf_dir, SystemClock().now())
         stream = streamed(settings)
         backup = age_file.read_newest_backup(settings.node.state_dir)
         unwatched = tcp_timeouts.read_last_failure(settings)
@@ -138,9 +138,9 @@ def gather(world: World, settings: Settings, store: ObjectStore) -> Status:
         servers=figures,
         tls=TlsStatus(
             levels,
-            wish.named(settings.zookeeper, levels.values()),
+            stage_selection.resolve_tls_setting(settings.zookeeper, levels.values()),
             days,
-            wish.why_off(settings.zookeeper, levels.values()),
+            stage_selection.explain_why_tls_is_off(settings.zookeeper, levels.values()),
             auth_problem,
         ),
         pause=read_or_unknown(lambda: pause.read_pause(world.store, settings.cluster)),

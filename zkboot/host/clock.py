@@ -2,10 +2,10 @@
 
 import time
 
-BOOT_ID = "/proc/sys/kernel/random/boot_id"
+BOOT_ID_PATH = "/proc/sys/kernel/random/boot_id"
 
 
-class NodeClock:
+class SystemClock:
     """The machine's real clocks. This class implements the clock protocol of `zkboot.world`."""
 
     def now(self) -> float:
@@ -15,7 +15,7 @@ class NodeClock:
         return time.clock_gettime(time.CLOCK_BOOTTIME)
 
     def boot_id(self) -> str:
-        with open(BOOT_ID, encoding="ascii") as file:
+        with open(BOOT_ID_PATH, encoding="ascii") as file:
             return file.read().strip()
 
     def sleep(self, seconds: float) -> None:

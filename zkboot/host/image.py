@@ -2,15 +2,15 @@
 
 from zkboot import files
 
-FILE = "/usr/share/zkboot/image"
-DAY = 86400
+IMAGE_INFO_PATH = "/usr/share/zkboot/image"
+SECONDS_PER_DAY = 86400
 
 
-def days(now: float) -> float | None:
+def read_age_days(now: float) -> float | None:
     """Return the image's age in days, or None if the age is unknown, as on images up to 0.8.0. `now` is in seconds since 1970."""
     try:
-        lines = (files.read_text(FILE) or "").splitlines()
-        (built,) = (int(line.removeprefix("BUILT=")) for line in lines if line.startswith("BUILT="))
+        lines = (files.read_text(IMAGE_INFO_PATH) or "").splitlines()
+        (built_at,) = (int(line.removeprefix("BUILT=")) for line in lines if line.startswith("BUILT="))
     except (OSError, ValueError):
         return None
-    return round(max(now - built, 0) / DAY, 1)
+    return round(max(now - built_at, 0) / SECONDS_PER_DAY, 1)

@@ -19,50 +19,50 @@ from zkboot.errors import UnknownFact
 from zkboot.model import Ports
 from zkboot.zookeeper.config import dynamic_config
 
-LOOPBACK = ("127.0.0.1", "::1")
-PIECE = 1 << 16
+LOOPBACK_ADDRESSES = ("127.0.0.1", "::1")
+CHUNK_BYTES = 1 << 16
 # The kernel's buffers count against the unit's memory limit. By default they grow to megabytes for each client that reads slowly.
-BUFFER = 2 * PIECE
-AGAIN = 0.5  # between two checks whether the server listens
+SOCKET_BUFFER_BYTES = 2 * CHUNK_BYTES
+POLL_INTERVAL_SECONDS = 0.5  # between two checks whether the server listens
 
 
-def own_endpoint(conf_dir: str) -> tuple[str, int]:
+def read_local_server_endpoint(conf_dir: str) -> tuple[str, int]:
     """Return the address and the port at which this machine's server listens for clients. Raises `UnknownFact` or OSError."""
-    static = dynamic_config.parse_java_properties(files.read_text(dynamic_config.zoo_cfg_path(conf_dir)) or "")
-    server_id = dynamic_config.read_myid(static.get("dataDir", ""))
-    own = dynamic_config.find_local_server_entry(conf_dir, server_id) if server_id is not None else None
-    if own is None:
+    static_properties = dynamic_config.parse_java_properties(files.read_text(dynamic_config.zoo_cfg_path(conf_dir)) or "")
+    server_id = dynamic_config.read_myid(static_properties.get("dataDir", ""))
+    local_server = dynamic_config.find_local_server_entry(conf_dir, server_id) if server_id is not None else None
+    if local_server is None:
         raise UnknownFact(f"{conf_dir} does not say where this machine's server listens")
-    return own.address, own.client_port
+    return local_server.address, local_server.client_port
 
 
-async def serve(address: str, port: int, localhost: Iterable[str] = LOOPBACK) -> None:
+async def forward_loopback_to_server(address: str, port: int, loopback_addresses: Iterable[str] = LOOPBACK_ADDRESSES) -> None:
     """Forward connections from the loopback addresses to the server, both from the default client port and from `port`.
 
     Returns if no port can be opened, for example because the server itself listens on the loopback addresses.
     """
-    while not await _listens(address, port):  # the server must bind first, as it may need localhost itself
-        await asyncio.sleep(AGAIN)
+    while not await _is_listening(address, port):  # the server must bind first, as it may need localhost itself
+        await asyncio.sleep(POLL_INTERVAL_SECONDS)
 
-    async def accept(reader: StreamReader, writer: StreamWriter) -> None:
+    async def forward_connection(client_reader: StreamReader, client_writer: StreamWriter) -> None:
         try:
-            answers, requests = await asyncio.open_connection(address, port)
+            server_reader, server_writer = await asyncio.open_connection(address, port)
         except OSError:
-            writer.close()
+            client_writer.close()
             return
-        await asyncio.gather(_copy(reader, requests), _copy(answers, writer))
-        requests.close()
-        writer.close()
+        await asyncio.gather(_copy_until_eof(client_reader, server_writer), _copy_until_eof(server_reader, client_writer))
+        server_writer.close()
+        client_writer.close()
 
-    listening = []
-    for host in localhost:
-        for wanted in {Ports().client, port}:
+    listeners = []
+    for host in loopback_addresses:
+        for listen_port in {Ports().client, port}:
             with contextlib.suppress(OSError):  # the port is in use, or this machine has no IPv6
-                listening.append(await asyncio.start_server(accept, host, wanted))
-    await asyncio.gather(*(server.serve_forever() for server in listening))
+                listeners.append(await asyncio.start_server(forward_connection, host, listen_port))
+    await asyncio.gather(*(listener.serve_forever() for listener in listeners))
 
 
-async def _listens(address: str, port: int) -> bool:
+async def _is_listening(address: str, port: int) -> bool:
     try:
         _, writer = await asyncio.open_connection(address, port)
     except OSError:
@@ -71,13 +71,13 @@ async def _listens(address: str, port: int) -> bool:
     return True
 
 
-async def _copy(source: StreamReader, target: StreamWriter) -> None:
+async def _copy_until_eof(source: StreamReader, target: StreamWriter) -> None:
     """Copy until the source has sent everything. The other direction continues, unless the connection broke."""
     try:
         for option in (socket.SO_RCVBUF, socket.SO_SNDBUF):
-            target.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, option, BUFFER)
-        while piece := await source.read(PIECE):
-            target.write(piece)
+            target.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, option, SOCKET_BUFFER_BYTES)
+        while chunk := await source.read(CHUNK_BYTES):
+            target.write(chunk)
             await target.drain()
         target.write_eof()
     except OSError:
@@ -85,4 +85,4 @@ async def _copy(source: StreamReader, target: StreamWriter) -> None:
 
 
 if __name__ == "__main__":
-    asyncio.run(serve(*own_endpoint(sys.argv[1])))
+    asyncio.run(forward_loopback_to_server(*read_local_server_endpoint(sys.argv[1])))

@@ -4,7 +4,7 @@ import inspect
 from collections.abc import Callable, Container
 from typing import Any
 
-from zkboot.aws.backups import S3Backups
+from zkboot.aws.backup_bucket import S3BackupStore
 from zkboot.backup import verify as verifying
 from zkboot.backup.backup_location import BackupLocation
 from zkboot.backup.manifest import MANIFEST_SUFFIX, NAME_LENGTH, Manifest
@@ -218,4 +218,6 @@ format_history = overloaded(past.format_history, _history_of_0_8)
 
 class NodeBackups(node_backups.NodeBackups):
     def __init__(self, store: ObjectStore, settings: Settings, copy: Callable[[verifying.LogCallback], None]) -> None:
-        super().__init__(BackupBuckets.from_settings(settings, store, S3Backups.of_copies(settings, quick=True)), settings, copy)
+        super().__init__(
+            BackupBuckets.from_settings(settings, store, S3BackupStore.for_copy_bucket(settings, fail_fast=True)), settings, copy
+        )

@@ -12,7 +12,7 @@ from zkboot.__main__ import main
 from zkboot.cli import parser as cli
 from zkboot.cli.parser import EXIT_CODES
 from zkboot.errors import UnknownFact, UsageError
-from zkboot.settings.loading import load, missing
+from zkboot.settings.loading import find_missing_required_keys, load_settings
 
 TAGS = {"cluster": "zkboot:cluster", "aws.bucket": "zkboot:bucket"}
 
@@ -84,23 +84,23 @@ def _overrides(options: argparse.Namespace, *pairs: tuple[str, str]) -> dict[str
 
 def _with_tags(config: str | None, overrides: dict[str, str]) -> dict[str, str]:
     """Add the required settings that are missing, from the instance's tags."""
-    lacking = missing(config, overrides)
+    lacking = find_missing_required_keys(config, overrides)
     if not lacking:
         return overrides
-    endpoint = load(config, overrides | dict.fromkeys(lacking, "unknown")).aws.metadata_endpoint
+    endpoint = load_settings(config, overrides | dict.fromkeys(lacking, "unknown")).aws.metadata_endpoint
     return overrides | {key: _tag(endpoint, key) for key in lacking}
 
 
 def _tag(endpoint: str, key: str) -> str:
     """A setting from the instance's tag. Raises UsageError if the tag is missing, and UnknownFact if the metadata is silent."""
-    from zkboot.aws.imds import Imds
+    from zkboot.aws.imds import ImdsClient
 
     advice = (
         f"{key} is missing, and this command has no flag for it: write it into the settings file, or give the instance the tag "
         f"{TAGS[key]} and allow tags in its metadata, or call zkboot with --set {key}=..."
     )
     try:
-        value = Imds(endpoint).tag(TAGS[key])
+        value = ImdsClient(endpoint).read_tag(TAGS[key])
     except UnknownFact as error:
         raise UnknownFact(f"{advice} ({error})") from error
     if value is None:
@@ -110,7 +110,7 @@ def _tag(endpoint: str, key: str) -> str:
 
 def _check_files(options: argparse.Namespace, overrides: dict[str, str]) -> None:
     """Refuse other names for the two files: zkboot derives them from their folders."""
-    node = load(options.config, overrides).node
+    node = load_settings(options.config, overrides).node
     for flag, given, expected, setting in (
         ("--id-file", options.id_file, f"{node.data_dir}/myid", "--data-dir"),
         ("--dynamic-file", options.dynamic_file, f"{node.conf_dir}/zoo.cfg.dynamic", "--conf-dir"),
@@ -123,8 +123,8 @@ def _check_files(options: argparse.Namespace, overrides: dict[str, str]) -> None
 
 def _warn_of_folders(config: str | None, overrides: dict[str, str]) -> None:
     """`zk-recovery` has no flags for the folders, so it finds the server's files only by the settings."""
-    later = load(config, {key: value for key, value in overrides.items() if not key.startswith("node.")}).node
-    now = load(config, overrides).node
+    later = load_settings(config, {key: value for key, value in overrides.items() if not key.startswith("node.")}).node
+    now = load_settings(config, overrides).node
     for name in ("conf_dir", "data_dir"):
         if (own := getattr(now, name)) != (other := getattr(later, name)):
             print(f"zkboot: WARNING: zk-recovery will use {other}, not {own}; set node.{name} in the settings", file=sys.stderr)

@@ -8,7 +8,7 @@ from keyword import iskeyword
 from zkboot.backup.restore_source import parse_restore_source
 from zkboot.restore import live_subtree, subtree_diff
 from zkboot.restore.restore_point_parser import parse_restore_point
-from zkboot.settings.properties import REFUSED
+from zkboot.settings.server_properties import UNSAFE_PROPERTIES
 from zkboot.zookeeper.file_formats import data_files
 from zkboot.zookeeper.file_formats.data_files import LogEntry
 from zkboot.zookeeper.protocol import four_letter_words
@@ -20,7 +20,7 @@ COMPRESSION = "snapshot.compression.method"
 VERIFIED = ("", "gz")
 SECRET = ("password", "passwd")
 WRITTEN_PREFIXES = ("server.", "group.", "weight.")
-UNBEARABLE = {name: refusal.why for name, refusal in REFUSED.items()}
+UNBEARABLE = {name: refusal.why for name, refusal in UNSAFE_PROPERTIES.items()}
 ZXID = re.compile(r"0x[0-9a-f]{1,16}")
 RECORDED = ("reseed", "restore", "create")
 JSON_KEYS = {"taken": "terminating", "held": "condition_ages", "noted": "conditions"}

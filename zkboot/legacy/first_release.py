@@ -24,7 +24,7 @@ from zkboot.monitoring.logs import batches
 from zkboot.operator import commands, member_stop, preconditions
 from zkboot.policy import reports, table
 from zkboot.restore import drill, planning
-from zkboot.settings import problems, sizing
+from zkboot.settings import sizing, validation
 from zkboot.settings.keys import Aws, Settings
 from zkboot.stream.point_in_time import RestorePoint
 from zkboot.upkeep import inventory
@@ -52,7 +52,7 @@ failing = _with_words(table.first_failed_condition_of_row, "w")
 hook_to_keep = _with_words(loop.hook_to_keep)
 refreshed = _with_words(reports.next_report_state)
 settle_light = _with_words(turning.enable_quick_checks)
-bytes_of = overloaded(sizing.bytes_of, renamed(sizing.bytes_of, size="heap"))
+bytes_of = overloaded(sizing.parse_jvm_size, renamed(sizing.parse_jvm_size, size="heap"))
 
 
 @_also(drill.require_equal_trees)
@@ -95,9 +95,9 @@ def follow(world: World, settings: Settings, say: CycleLogger, record: ClusterRe
     return member_stop.follow(world, settings, say, record, None)
 
 
-@_also(batches.event)
-def event(time: int, message: str, now: int) -> batches.Event | None:
-    return batches.event(min(time, now), message)
+@_also(batches.build_log_event)
+def event(time: int, message: str, now: int) -> batches.LogEvent | None:
+    return batches.build_log_event(min(time, now), message)
 
 
 @_also(loop.mended)
@@ -120,9 +120,9 @@ def passed_over(listed: Catalogue, chosen: BackupEntry, before: float | int | No
     return planning.list_skipped_backups(listed, chosen, RestorePoint(timestamp=before))
 
 
-@_also(problems.of_extra)
+@_also(validation.find_extra_property_problems)
 def of_extra(extra: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
-    return problems.of_extra(extra, Settings("default", Aws("default")))
+    return validation.find_extra_property_problems(extra, Settings("default", Aws("default")))
 
 
 @_also(resting.summarize_server_states)

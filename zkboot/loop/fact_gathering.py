@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 from zkboot.errors import UnknownFact
-from zkboot.host.logs import where_to_look
+from zkboot.host.log_hints import format_troubleshooting_hint
 from zkboot.loop.backup_lookup import add_backup_if_relevant
 from zkboot.loop.node_state import NodeState
 from zkboot.loop.quorum_discovery import addresses_of_terminated_members, candidate_addresses, find_quorum
@@ -45,7 +45,7 @@ from zkboot.policy.terms import servers_without_claim
 from zkboot.policy.trust import describe_files_deleted_while_serving, mark_damaged_if_foreign_disk
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
-from zkboot.tls.wish import wished
+from zkboot.tls.stage_selection import choose_desired_stage
 from zkboot.world import World
 
 NO_SERVER_STATS: Mapping[str, ServerStats | None] = {}
@@ -94,7 +94,7 @@ def observe_cluster(world: World, settings: Settings, node_state: NodeState) -> 
     stalled_address = me.address if vitals.symptom is Symptom.STALLED else ""
     quorum, foreign = find_quorum(world, me, disk, record, server_stats, stalled_address)
     own_stats = server_stats.get(me.address) if isinstance(quorum, Quorum) else None
-    disk = mark_damaged_if_files_deleted(disk, own_stats, node_state, settings.limits().staleness)
+    disk = mark_damaged_if_files_deleted(disk, own_stats, node_state, settings.build_policy_limits().staleness)
 
     unclaimed_members = (
         servers_without_claim(record, quorum.configuration)
@@ -109,7 +109,7 @@ def observe_cluster(world: World, settings: Settings, node_state: NodeState) -> 
     quarantine_folder = f"{os.path.dirname(settings.node.data_dir)}/archive"
     observation = Observation(
         me=me,
-        limits=settings.limits(),
+        limits=settings.build_policy_limits(),
         cluster=settings.cluster,
         terminating=terminating,
         record=record,
@@ -126,7 +126,7 @@ def observe_cluster(world: World, settings: Settings, node_state: NodeState) -> 
         restarts=node_state.fields.get("restarts", 0),
         bucket=settings.aws.bucket,
         resource_names=ResourceNames(
-            settings.aws.launch_hook, settings.aws.termination_hook, quarantine_folder, where_to_look(settings)
+            settings.aws.launch_hook, settings.aws.termination_hook, quarantine_folder, format_troubleshooting_hint(settings)
         ),
         health=vitals,
         rapid_starts=node_state.fields.get("starts", 0),
@@ -189,7 +189,7 @@ def desired_tls_stage(world: World, settings: Settings) -> TlsStage:
     Without the setting only this node's own stage counts, so that a member in plain text never switches unasked.
     """
     current_stage = read_or_unknown(world.tls.current_stage)
-    return wished(settings.zookeeper, [TlsStage.PLAIN if isinstance(current_stage, Unknown) else current_stage])
+    return choose_desired_stage(settings.zookeeper, [TlsStage.PLAIN if isinstance(current_stage, Unknown) else current_stage])
 
 
 def add_reports_if_tls_change_due(world: World, settings: Settings, observation: Observation) -> Observation:

@@ -26,7 +26,7 @@ def make_keep_alive(world: World, hook: str) -> Callable[[], None]:
         began = world.clock.monotonic()
         if began < due:
             return
-        systemd.ask_for_time(SYSTEMD_TIMEOUT_SECONDS)
+        systemd.extend_start_timeout(SYSTEMD_TIMEOUT_SECONDS)
         extend_lifecycle_hook(world, hook)
         now = world.clock.monotonic()
         due = now + min(max(HEARTBEAT_INTERVAL_SECONDS, 4 * (now - began)), MAX_HEARTBEAT_INTERVAL_SECONDS)

@@ -15,20 +15,20 @@ from contextlib import suppress
 from typing import Any, NamedTuple, cast
 
 from zkboot import files
-from zkboot.aws.imds import Imds
+from zkboot.aws.imds import ImdsClient
 from zkboot.errors import ZkbootError
-from zkboot.host.clock import NodeClock
+from zkboot.host.clock import SystemClock
 from zkboot.loop.lock import NodeLockBusy, hold_node_lock
 from zkboot.loop.node_state import NodeStateFields, last_health_probe
 from zkboot.model import SERVING_MODES, Configuration, Mode, ProbeResult, Role
-from zkboot.monitoring import figures
+from zkboot.monitoring import metrics_collector
 from zkboot.node_protocols import ServerStats
 from zkboot.settings import sizing
 from zkboot.settings.keys import Settings
-from zkboot.settings.loading import load
+from zkboot.settings.loading import load_settings
 from zkboot.stream.local_purge import purge_if_disk_is_filling
-from zkboot.tls.problems import read_secret_failure
-from zkboot.tls.status import is_late
+from zkboot.tls.auth_problems import read_secret_failure
+from zkboot.tls.status import is_renewal_overdue
 from zkboot.zookeeper.config import dynamic_config, tls_files
 from zkboot.zookeeper.data import node_state_file, startup_digest_check
 from zkboot.zookeeper.data.snapshot_verifier import SnapshotVerifier
@@ -60,7 +60,7 @@ class QuickCheckFacts(NamedTuple):
 def is_timer_run_on_healthy_node(argv: list[str]) -> bool:
     """Whether this is the timer's command line, and the node is healthy. The command line is then not even parsed."""
     try:
-        return argv == TIMER_ARGV and bool(run_quick_check(load(None, {})))
+        return argv == TIMER_ARGV and bool(run_quick_check(load_settings(None, {})))
     except ZkbootError:
         return False  # the command meets the same error and reports it
 
@@ -77,11 +77,11 @@ def run_quick_check(settings: Settings) -> str:
             tcp_timeouts.apply_to_quorum_connections(settings)
         if why_full_check_needed(facts) or facts.server_stats is None or not _probe_health_and_save(settings, facts):
             return ""
-        figures.write(settings, figures.HEALTHY)
+        metrics_collector.publish_metrics(settings, metrics_collector.HEALTHY_OUTCOME)
         with suppress(OSError):
-            SnapshotVerifier(sizing.longest_record(settings.zookeeper.jute_maxbuffer), settings.node.run_dir).verify_newest(
-                settings.node.data_dir
-            )
+            SnapshotVerifier(
+                sizing.compute_max_record_bytes(settings.zookeeper.jute_maxbuffer), settings.node.run_dir
+            ).verify_newest(settings.node.data_dir)
     except Exception:
         return ""  # the full check meets the same error and reports it
     return f"healthy: server {facts.node_state['server_id']} serves as {facts.server_stats.mode} in generation {facts.node_state['created']}"
@@ -107,7 +107,7 @@ def why_full_check_needed(facts: QuickCheckFacts) -> str:
         return "the disk has no snapshot or no transaction log"
     if facts.digest_mismatch:
         return "the tree that the server has loaded does not match its digests"
-    if is_late(facts.days_until_renewal):
+    if is_renewal_overdue(facts.days_until_renewal):
         return "a certificate was not renewed in time"
     if facts.secret_failure:
         return "a secret could not be used"
@@ -175,7 +175,7 @@ def _gather_facts(settings: Settings) -> QuickCheckFacts:
     node = settings.node
     state = cast(NodeStateFields, node_state_file.read_node_state(node))
     server = (state["address"], settings.zookeeper.client_port)
-    clock = NodeClock()
+    clock = SystemClock()
     return QuickCheckFacts(
         node_state=state,
         generation_file=_read_generation_file(f"{node.data_dir}/zkboot.json"),
@@ -183,7 +183,7 @@ def _gather_facts(settings: Settings) -> QuickCheckFacts:
         server_stats=_query_stats_after_election(
             lambda: four_letter_words.query_server_stats([server], settings.timing.ask_timeout)[server]
         ),
-        terminating=Imds(settings.aws.metadata_endpoint).is_terminating(),
+        terminating=ImdsClient(settings.aws.metadata_endpoint).is_terminating(),
         boot_id=clock.boot_id(),
         uptime=clock.monotonic(),
         full_check_interval=settings.timing.audit_interval,
@@ -212,7 +212,7 @@ def run_health_probes(facts: QuickCheckFacts, probe: Callable[[str], ProbeResult
 def _probe_health_and_save(settings: Settings, facts: QuickCheckFacts) -> bool:
     """Run the health probes, save their result if the node lock is free, and return whether no server has a symptom."""
     if updates := run_health_probes(facts, lambda address: health_probe.probe_member(settings, address)):
-        with suppress(NodeLockBusy, OSError), hold_node_lock(settings.node.state_dir, 0.0, print, NodeClock()):
+        with suppress(NodeLockBusy, OSError), hold_node_lock(settings.node.state_dir, 0.0, print, SystemClock()):
             node_state_file.write_node_state(settings.node, node_state_file.read_node_state(settings.node) | updates)
     return updates.get("healthy", True)
 

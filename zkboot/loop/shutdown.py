@@ -75,7 +75,7 @@ def observe_for_shutdown(world: World, settings: Settings) -> ClusterView:
     group = world.group.describe_group(frozenset({me.instance_id}))
     observation = Observation(
         me=me,
-        limits=settings.limits(),
+        limits=settings.build_policy_limits(),
         cluster=settings.cluster,
         terminating=read_or_unknown(world.metadata.is_terminating),
         record=record,

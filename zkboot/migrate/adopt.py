@@ -8,7 +8,7 @@ import uuid
 from zkboot.actions.promises import withdraw_promise
 from zkboot.actions.seeding import ensure_cluster_id_and_password
 from zkboot.errors import Halted
-from zkboot.host.logs import where_to_look
+from zkboot.host.log_hints import format_troubleshooting_hint
 from zkboot.loop.cycle import CycleLogger
 from zkboot.loop.cycle_commands import bootstrap_node
 from zkboot.loop.fact_gathering import ObservedState, observe_cluster
@@ -211,7 +211,7 @@ def wait_until_serving(world: World, settings: Settings) -> None:
     while world.server.inspect_process().mode is Mode.NONE:
         if world.clock.monotonic() >= deadline:
             raise Halted(
-                f"the server was started with the ensemble's configuration, but it does not serve: {where_to_look(settings)}"
+                f"the server was started with the ensemble's configuration, but it does not serve: {format_troubleshooting_hint(settings)}"
             )
         world.clock.sleep(settings.timing.turn_pause / 10)
 

@@ -18,8 +18,8 @@ from zkboot.migrate.required_settings import effective_server_properties
 from zkboot.model import MAX_SERVER_ID, Configuration, Mode
 from zkboot.operator.preconditions import Refused
 from zkboot.policy.terms import majority_of
-from zkboot.settings.keys import EXTRA, Settings
-from zkboot.settings.loading import DEFAULT_PATH
+from zkboot.settings.keys import EXTRA_PROPERTIES_KEY, Settings
+from zkboot.settings.loading import DEFAULT_SETTINGS_PATH
 from zkboot.zookeeper.config import dynamic_config, zoo_cfg
 from zkboot.zookeeper.process import server_service
 from zkboot.zookeeper.protocol import client_session, ensemble_requests, four_letter_words
@@ -33,7 +33,7 @@ def require_adoptable(
     settings: Settings,
     member_address: str,
     is_explicit: Callable[[str], bool] = lambda setting: False,
-    settings_path: str = DEFAULT_PATH,
+    settings_path: str = DEFAULT_SETTINGS_PATH,
     tls: Mapping[str, Any] = client_session.NO_TLS_OPTIONS,
 ) -> list[str]:
     """Check that this server can be adopted, and return sentences about what will change for the server.
@@ -115,7 +115,9 @@ def _check_local_server(
     if "fips-mode" not in server_properties and any(
         "Krb5" not in module for module in start_checks.read_jaas_login_modules(server_properties)
     ):
-        comparison.settings_to_add[f"{EXTRA}.fips-mode"] = "false"  # else ZooKeeper 3.9 refuses SASL with passwords
+        comparison.settings_to_add[f"{EXTRA_PROPERTIES_KEY}.fips-mode"] = (
+            "false"  # else ZooKeeper 3.9 refuses SASL with passwords
+        )
     if needed_files := start_checks.list_referenced_files(server_properties):
         comparison.change_notices.append(f"the instances that replace this machine need {', '.join(needed_files)} too")
     comparison.obstacles.extend(

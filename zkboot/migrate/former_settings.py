@@ -10,9 +10,9 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from zkboot.migrate.required_settings import effective_server_properties, parse_system_properties
-from zkboot.settings import properties, secrets, sizing
-from zkboot.settings.keys import EXTRA, FLAGS, Settings
-from zkboot.settings.problems import in_force
+from zkboot.settings import redaction, server_properties, sizing
+from zkboot.settings.keys import EXTRA_PROPERTIES_KEY, JVM_FLAGS_KEY, Settings
+from zkboot.settings.validation import collect_effective_values
 from zkboot.zookeeper.config import dynamic_config, zoo_cfg
 
 SNAP_RETAIN_PROPERTY = "autopurge.snapRetainCount"
@@ -39,7 +39,9 @@ MEMBERSHIP_PROPERTIES = (
 TICK_TIME_SETTING = "zookeeper.tick_time"
 ADMIN_SERVER_PROPERTY = "admin.enableServer"
 COMPRESSION_PROPERTY = "snapshot.compression.method"  # the only checked property that the operator may choose
-IGNORED_IN_ZOO_CFG = frozenset(name.lower() for name in (*properties.MISNAMED, *properties.IN_JVM_FLAGS))
+IGNORED_IN_ZOO_CFG = frozenset(
+    name.lower() for name in (*server_properties.CORRECT_NAME_BY_MISNOMER, *server_properties.JVM_FLAG_ONLY_PROPERTIES)
+)
 PASSWORD_PLACEHOLDER = "..."
 # The JVM's properties for logins and TLS, and those of ZooKeeper that zoo.cfg cannot set.
 PRESERVED_FLAG_PREFIXES = (
@@ -48,7 +50,7 @@ PRESERVED_FLAG_PREFIXES = (
     "javax.net.ssl.",
     "sun.security.",
     "jdk.tls.",
-    *properties.IN_JVM_FLAGS,
+    *server_properties.JVM_FLAG_ONLY_PROPERTIES,
 )
 LOGGING_PROPERTY_PREFIXES = ("log.", "root.logger", "console.threshold", "jmx.log4j.")  # ZooKeeper's start scripts set these
 MONITORING_FLAG_PREFIXES = ("-javaagent", "-Dcom.sun.management.jmxremote.port")
@@ -96,14 +98,14 @@ def compare_settings(
         and zoo_cfg.extra_properties_with_defaults(settings.zookeeper).get(ADMIN_SERVER_PROPERTY) == "false"
     ):
         comparison.change_notices.append(
-            f'the AdminServer is off: "{ADMIN_SERVER_PROPERTY}" = true in [{EXTRA}] keeps it, reachable from this machine only'
+            f'the AdminServer is off: "{ADMIN_SERVER_PROPERTY}" = true in [{EXTRA_PROPERTIES_KEY}] keeps it, reachable from this machine only'
         )
     return comparison
 
 
 def _flags_to_zoo_cfg_properties(flags: Sequence[str]) -> dict[str, str]:
     """Return the lines of zoo.cfg that have the same effect as the options -Dzookeeper.NAME."""
-    ignored = {*properties.IN_ZOO_CFG, *properties.FROM_SETTINGS} - {"snapCount"}
+    ignored = {*server_properties.ZOO_CFG_ONLY_PROPERTIES, *server_properties.SETTING_BY_PROPERTY} - {"snapCount"}
     flag_properties = {
         name.partition(".")[2]: value for name, value in parse_system_properties(flags).items() if name.startswith("zookeeper.")
     }
@@ -122,7 +124,7 @@ def _compare_jvm_flags(
     former_properties = parse_system_properties(flags)
     heaps = [flag.removeprefix("-Xmx") for flag in flags if flag.startswith("-Xmx")]
     if heaps and not is_explicit("zookeeper.heap"):
-        comparison.settings_to_add["zookeeper.heap"] = f"{sizing.bytes_of(heaps[-1]) // sizing.MIB}m"
+        comparison.settings_to_add["zookeeper.heap"] = f"{sizing.parse_jvm_size(heaps[-1]) // sizing.MIB}m"
     with suppress(KeyError, ValueError):  # Java ignores a value that is no number
         limit = int(former_properties["jute.maxbuffer"], 0)
         if limit != zookeeper.jute_maxbuffer:
@@ -134,13 +136,15 @@ def _compare_jvm_flags(
         if name.startswith(PRESERVED_FLAG_PREFIXES) and name not in new_properties
     ]
     if missing_flags:
-        comparison.settings_to_add[FLAGS] = json.dumps([*zookeeper.jvm_flags, *missing_flags])
+        comparison.settings_to_add[JVM_FLAGS_KEY] = json.dumps([*zookeeper.jvm_flags, *missing_flags])
     dropped_flags = [
-        secrets.without(flag) for flag in flags if flag.startswith(MONITORING_FLAG_PREFIXES) and flag not in zookeeper.jvm_flags
+        redaction.redact_text(flag)
+        for flag in flags
+        if flag.startswith(MONITORING_FLAG_PREFIXES) and flag not in zookeeper.jvm_flags
     ]
     if dropped_flags:
         comparison.change_notices.append(
-            f"the JVM runs without {' '.join(dropped_flags)}: add what your monitoring needs to {FLAGS}"
+            f"the JVM runs without {' '.join(dropped_flags)}: add what your monitoring needs to {JVM_FLAGS_KEY}"
         )
 
 
@@ -155,7 +159,7 @@ def _compare_numeric_limits(
     former_values = {
         name: value for name, value in {**ZOOKEEPER_DEFAULTS, **live_conf, **former_properties}.items() if value != "-1"
     }
-    names = [name for name in properties.FROM_SETTINGS if name not in SEPARATELY_COMPARED_PROPERTIES]
+    names = [name for name in server_properties.SETTING_BY_PROPERTY if name not in SEPARATELY_COMPARED_PROPERTIES]
     not_numeric = [f"{name}={former_values[name]}" for name in names if not former_values.get(name, "0").isdecimal()]
     if not_numeric:
         comparison.obstacles.append(f"{', '.join(not_numeric)} is not a number: correct it in zoo.cfg")
@@ -164,20 +168,20 @@ def _compare_numeric_limits(
     former_values[SNAP_RETAIN_PROPERTY] = str(max(int(former_values[SNAP_RETAIN_PROPERTY]), MIN_RETAINED_SNAPSHOTS))
     tick = int(former_values["tickTime"])
     former_values = {"minSessionTimeout": str(2 * tick), "maxSessionTimeout": str(20 * tick), **former_values}
-    effective_settings = in_force(settings)
+    effective_settings = collect_effective_values(settings)
     if not is_explicit(TICK_TIME_SETTING) and effective_settings[TICK_TIME_SETTING] != str(
         tick
     ):  # other defaults follow from the tick time
         _record_difference(comparison, TICK_TIME_SETTING, str(tick), effective_settings[TICK_TIME_SETTING], is_explicit)
-        effective_settings = in_force(settings._replace(zookeeper=settings.zookeeper._replace(tick_time=tick)))
+        effective_settings = collect_effective_values(settings._replace(zookeeper=settings.zookeeper._replace(tick_time=tick)))
     for name in names:
-        setting = properties.FROM_SETTINGS[name]
+        setting = server_properties.SETTING_BY_PROPERTY[name]
         former_value = former_values.get(name)
         if former_value is None or former_value == effective_settings[setting]:
             continue
         if name != "initLimit" or effective_settings[setting] != "0":
             _record_difference(comparison, setting, former_value, effective_settings[setting], is_explicit)
-        elif int(former_value) > sizing.BASE_TICKS:
+        elif int(former_value) > sizing.BASE_INIT_LIMIT_TICKS:
             comparison.change_notices.append(
                 f"initLimit was {former_value} and now depends on the size of the data: {setting} = {former_value} keeps it"
             )
@@ -188,31 +192,33 @@ def _compare_other_properties(
 ) -> None:
     """Compare all other properties, which `[zookeeper.extra]` can set."""
     rendered = dynamic_config.parse_java_properties(zoo_cfg.render_zoo_cfg(settings, 0, "", None))
-    refused = properties.refused()
-    effective_settings = in_force(settings)
+    refused = server_properties.build_property_restrictions()
+    effective_settings = collect_effective_values(settings)
     new_properties = {**effective_server_properties(settings.zookeeper), **rendered}
     for name, value in former_properties.items():
-        refusal = properties.named(refused, name)
+        refusal = server_properties.find_restriction(refused, name)
         new_value = new_properties.get(name, "")
         if (
-            name in properties.FROM_SETTINGS
+            name in server_properties.SETTING_BY_PROPERTY
             or _matches_any_property(name, MEMBERSHIP_PROPERTIES)
             or name.lower() in IGNORED_IN_ZOO_CFG
             or new_value == value
         ):
             continue
-        if name == properties.FOUR_LETTER_WORDS:
+        if name == server_properties.FOUR_LETTER_WHITELIST_PROPERTY:
             dropped_words = _split_comma_list(value) - _split_comma_list(new_value)
             if dropped_words and "*" not in _split_comma_list(new_value):
-                _record_difference(comparison, f"{EXTRA}.{name}", ", ".join(sorted(dropped_words)), new_value, is_explicit)
-        elif refusal is not None and refusal.concerns(value, effective_settings):
+                _record_difference(
+                    comparison, f"{EXTRA_PROPERTIES_KEY}.{name}", ", ".join(sorted(dropped_words)), new_value, is_explicit
+                )
+        elif refusal is not None and refusal.rejects_value(value, effective_settings):
             reason = refusal.why.removeprefix(f"zkboot writes {name} itself: ").removesuffix("; remove it")
-            if name in properties.REFUSED:
+            if name in server_properties.UNSAFE_PROPERTIES:
                 comparison.obstacles.append(f"with {name}={value} {reason}: if clients do not need it, remove it on every server")
             else:
                 comparison.change_notices.append(f"{name}: {reason}")
         elif (refusal is None or name == COMPRESSION_PROPERTY) and _normalize_boolean(new_value) != _normalize_boolean(value):
-            _record_difference(comparison, f"{EXTRA}.{name}", value, new_value or "not set", is_explicit)
+            _record_difference(comparison, f"{EXTRA_PROPERTIES_KEY}.{name}", value, new_value or "not set", is_explicit)
 
 
 def _record_difference(
@@ -231,8 +237,12 @@ def _record_difference(
 def apply_missing_settings(settings: Settings, missing: Mapping[str, str]) -> Settings:
     """Return the settings with the missing properties and JVM flags added."""
     zookeeper = settings.zookeeper
-    extra = {name.removeprefix(f"{EXTRA}."): value for name, value in missing.items() if name.startswith(f"{EXTRA}.")}
-    flags = tuple(json.loads(missing[FLAGS])) if FLAGS in missing else zookeeper.jvm_flags
+    extra = {
+        name.removeprefix(f"{EXTRA_PROPERTIES_KEY}."): value
+        for name, value in missing.items()
+        if name.startswith(f"{EXTRA_PROPERTIES_KEY}.")
+    }
+    flags = tuple(json.loads(missing[JVM_FLAGS_KEY])) if JVM_FLAGS_KEY in missing else zookeeper.jvm_flags
     return settings._replace(zookeeper=zookeeper._replace(extra={**zookeeper.extra, **extra}, jvm_flags=flags))
 
 
@@ -240,13 +250,13 @@ def format_as_toml(missing: Mapping[str, str]) -> str:
     """Return the values as lines of zkboot.toml."""
     tables: dict[str, list[str]] = {}
     for setting, value in missing.items():
-        if setting.startswith(f"{EXTRA}."):
-            table = EXTRA
-            name = setting.removeprefix(f"{EXTRA}.")
+        if setting.startswith(f"{EXTRA_PROPERTIES_KEY}."):
+            table = EXTRA_PROPERTIES_KEY
+            name = setting.removeprefix(f"{EXTRA_PROPERTIES_KEY}.")
         else:
             table, name = setting.split(".", 1)
         tables.setdefault(table, []).append(
-            f"{json.dumps(name) if table == EXTRA else name} = {_format_redacted_value(setting, value)}"
+            f"{json.dumps(name) if table == EXTRA_PROPERTIES_KEY else name} = {_format_redacted_value(setting, value)}"
         )
     return "\n".join(line for table in sorted(tables) for line in (f"[{table}]", *tables[table]))
 
@@ -257,27 +267,32 @@ def format_as_terraform(missing: Mapping[str, str]) -> str:
     plain = [
         f"{name.partition('.')[2]} = {_format_redacted_value(name, value)}"
         for name, value in missing.items()
-        if not name.startswith(f"{EXTRA}.")
+        if not name.startswith(f"{EXTRA_PROPERTIES_KEY}.")
     ]
     extra = [
-        f"{json.dumps(name.removeprefix(f'{EXTRA}.'))} = {_format_redacted_value(name, value)}"
+        f"{json.dumps(name.removeprefix(f'{EXTRA_PROPERTIES_KEY}.'))} = {_format_redacted_value(name, value)}"
         for name, value in missing.items()
-        if name.startswith(f"{EXTRA}.")
+        if name.startswith(f"{EXTRA_PROPERTIES_KEY}.")
     ]
     inner = [*plain, *([f"extra = {{ {', '.join(extra)} }}"] if extra else [])]
     return f"settings = {{ zookeeper = {{ {', '.join(inner)} }} }}"
 
 
 def _format_redacted_value(setting: str, value: str) -> str:
-    if setting == FLAGS:
-        return json.dumps([secrets.without(flag).replace(secrets.HIDDEN, PASSWORD_PLACEHOLDER) for flag in json.loads(value)])
+    if setting == JVM_FLAGS_KEY:
+        return json.dumps(
+            [
+                redaction.redact_text(flag).replace(redaction.REDACTED_PLACEHOLDER, PASSWORD_PLACEHOLDER)
+                for flag in json.loads(value)
+            ]
+        )
     if _is_secret(setting, value):
         return json.dumps(PASSWORD_PLACEHOLDER)
     return value if value.isdecimal() and value == str(int(value)) else json.dumps(value)
 
 
 def _is_secret(setting: str, *values: str) -> bool:
-    return any(secrets.hidden(setting, value) != value for value in values)
+    return any(redaction.redact_value(setting, value) != value for value in values)
 
 
 def _matches_any_property(name: str, patterns: tuple[str, ...]) -> bool:

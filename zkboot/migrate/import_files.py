@@ -17,14 +17,14 @@ from contextlib import contextmanager
 from typing import BinaryIO, NamedTuple, cast
 
 from zkboot import files
-from zkboot.aws.session import asking, clients, get_object
+from zkboot.aws.session import get_object_or_none, get_shared_clients, translate_aws_errors
 from zkboot.backup import progress
 from zkboot.backup.manifest import PIECE_BYTES, is_data_file_path
 from zkboot.errors import AccessDenied, DamagedData, NotEnoughDiskSpace, UsageError, ZkbootError
 from zkboot.restore import datadir_export
 from zkboot.restore.seed_files import DISK_HEADROOM_BYTES
-from zkboot.settings.forms import BUCKET
 from zkboot.settings.keys import Settings
+from zkboot.settings.string_formats import BUCKET_NAME
 from zkboot.text import format_size
 from zkboot.zookeeper.data.folder_contents import CURRENT_EPOCH_FILE
 from zkboot.zookeeper.file_formats import data_files, snappy, snapshot_parser, znode_tree
@@ -101,12 +101,12 @@ def download_from_s3(settings: Settings, url: str, folder: str) -> str:
     """Copy the object at an s3:// URL into `folder`, and return its path. Raises UsageError, UnknownFact, NoRoom, OSError."""
     bucket, _, key = url.removeprefix("s3://").partition("/")
     name = os.path.basename(key)
-    if not BUCKET.fits(bucket) or name in ("", ".", "..") or not name.isprintable():
+    if not BUCKET_NAME.matches(bucket) or name in ("", ".", "..") or not name.isprintable():
         raise UsageError(f"{url!r} names no object", "write s3://BUCKET/KEY of an archive or a snapshot")
     files.make_folder(folder)
     try:
-        with asking("s3:GetObject", url):
-            answer = get_object(clients(settings.aws).client("s3"), bucket, key)
+        with translate_aws_errors("s3:GetObject", url):
+            answer = get_object_or_none(get_shared_clients(settings.aws).get_client("s3"), bucket, key)
             if answer is None:
                 raise UsageError(f"there is no {url!r}: nothing was done")
             with progress.show_progress_bar(f"downloading {name}", answer["ContentLength"]) as advance:

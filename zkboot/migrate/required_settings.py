@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from zkboot.backup.sequence_verifier import has_extended_types
 from zkboot.settings.keys import Settings, Zookeeper
-from zkboot.settings.sasl_properties import JAAS, SASL
+from zkboot.settings.sasl_properties import JAAS_CONFIG_PROPERTY, SASL_PROVIDER_CLASS
 from zkboot.settings.sizing import MIB
 from zkboot.zookeeper.config import zoo_cfg
 from zkboot.zookeeper.file_formats.znode_tree import Znode, is_extended_type_owner, znode_kind_from_owner
@@ -58,11 +58,13 @@ def find_data_requirements(tree: Iterable[tuple[str, Znode]], settings: Settings
             f" or to {(largest[0] // MIB + 1) * MIB}"
         )
     sasl_path = schemes.pop("sasl", "")
-    has_sasl = settings.zookeeper.sasl == "on" or (JAAS in server_properties and SASL in server_properties.values())
+    has_sasl = settings.zookeeper.sasl == "on" or (
+        JAAS_CONFIG_PROPERTY in server_properties and SASL_PROVIDER_CLASS in server_properties.values()
+    )
     if sasl_path and not has_sasl:
         requirements.setting_changes.append(
             f'ACLs, such as that of {sasl_path!r}, need SASL: set zookeeper.sasl = "on", and put the passwords into the SSM'
-            f' parameter /zkboot/{settings.cluster}/sasl. For Kerberos, add "-D{JAAS}=FILE" to zookeeper.jvm_flags in their place'
+            f' parameter /zkboot/{settings.cluster}/sasl. For Kerberos, add "-D{JAAS_CONFIG_PROPERTY}=FILE" to zookeeper.jvm_flags in their place'
         )
     for scheme, path in schemes.items():
         needed = "certificates with the old subjects" if scheme == "x509" else "the old servers' authProvider in zookeeper.extra"

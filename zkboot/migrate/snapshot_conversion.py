@@ -54,7 +54,7 @@ def convert_to_snapshot(settings: Settings, request: ImportRequest, log: LogCall
     Raises Damaged, NoRoom, UnknownFact, ZkbootError with the reason why a server cannot load the files.
     """
     with (
-        scratch_server.clean_up_before_and_after(scratch_server.ScratchServer(settings, sizing.SMALLEST_HEAP)) as workspace,
+        scratch_server.clean_up_before_and_after(scratch_server.ScratchServer(settings, sizing.MIN_HEAP_BYTES)) as workspace,
         files.os_errors_as_unknown_fact(),
     ):
         path = (
@@ -126,7 +126,7 @@ def _copy_to_scratch_server(
         size = sum(part.size for part in file_set.files)
         warnings = list(gap_detection.check_for_missing_newest_data(folders, file_set.last_zxid))
         heap = scratch_server.compute_heap_for_files(
-            settings, size, [part.path for part in file_set.files], sizing.memory_of_machine()
+            settings, size, [part.path for part in file_set.files], sizing.read_total_memory_bytes()
         )
         server = scratch_server.ScratchServer(settings, heap)
         _require_disk_and_memory(server.folder, size, heap)
@@ -205,7 +205,7 @@ def _require_disk_and_memory(folder: str, size: int, heap: int) -> None:
             f"loading the files needs {format_size(needed_disk)} of disk, {folder} has {format_size(free)} free: nothing was done. Add"
             " --set node.state_dir=... with a folder on a larger disk"
         )
-    available = sizing.available_memory()
+    available = sizing.read_available_memory_bytes()
     needed_memory = heap + scratch_server.JVM_OVERHEAD_BYTES
     if available < needed_memory:
         raise UnknownFact(

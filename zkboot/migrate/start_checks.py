@@ -14,12 +14,12 @@ from zkboot.migrate import former_server
 from zkboot.migrate.former_settings import PASSWORD_PLACEHOLDER
 from zkboot.migrate.required_settings import effective_server_properties
 from zkboot.settings.keys import Node, Settings
-from zkboot.settings.sasl_properties import JAAS, SASL
+from zkboot.settings.sasl_properties import JAAS_CONFIG_PROPERTY, SASL_PROVIDER_CLASS
 from zkboot.zookeeper.process import jvm, server_service, systemd_service
 
 MIN_ZOOKEEPER_VERSION = (3, 9, 5)  # for a server that zkboot starts
 INSTALL_DISTRIBUTION_HINT = "unpack Apache's binary distribution, 3.9.5 or newer, and set node.zookeeper_home to its folder"
-FILE_PROPERTY_PATTERN = re.compile(rf".*\.(location|passwordPath)|{JAAS}|java\.security\.krb5\.conf")
+FILE_PROPERTY_PATTERN = re.compile(rf".*\.(location|passwordPath)|{JAAS_CONFIG_PROPERTY}|java\.security\.krb5\.conf")
 CLASS_PROPERTY_PATTERN = re.compile(r"authProvider\..*|metricsProvider\.className|serverCnxnFactory|audit\.impl\.class")
 LOGIN_MODULE_PATTERN = re.compile(r"([\w.]+\.\w+)\s+(?:required|requisite|sufficient|optional)\b")
 
@@ -40,11 +40,11 @@ def find_start_obstacles(settings: Settings, uid: int | None) -> Iterator[str]:
     for path in list_referenced_files(server_properties):
         if _run_as_user(uid, "test", "-r", path).returncode:
             yield f"the user {_user_name(uid)} cannot read {path}: put the file there, or correct the setting that names it"
-    if JAAS not in server_properties and (
-        SASL in server_properties.values() or server_properties.get("quorum.auth.enableSasl") == "true"
+    if JAAS_CONFIG_PROPERTY not in server_properties and (
+        SASL_PROVIDER_CLASS in server_properties.values() or server_properties.get("quorum.auth.enableSasl") == "true"
     ):
         yield (
-            f'SASL logins would fail without the JAAS file: add "-D{JAAS}=FILE" to zookeeper.jvm_flags. If nobody uses SASL,'
+            f'SASL logins would fail without the JAAS file: add "-D{JAAS_CONFIG_PROPERTY}=FILE" to zookeeper.jvm_flags. If nobody uses SASL,'
             " remove its lines from zoo.cfg"
         )
     if placeholders := [name for name, value in server_properties.items() if value == PASSWORD_PLACEHOLDER]:
@@ -61,7 +61,7 @@ def list_referenced_files(server_properties: Mapping[str, str]) -> list[str]:
 
 def read_jaas_login_modules(server_properties: Mapping[str, str]) -> list[str]:
     """Return the classes that the JAAS file names. Raises OSError."""
-    file = Path(_path_from_property(server_properties.get(JAAS, "")))
+    file = Path(_path_from_property(server_properties.get(JAAS_CONFIG_PROPERTY, "")))
     return LOGIN_MODULE_PATTERN.findall(file.read_text(errors="replace")) if file.is_file() else []
 
 

@@ -16,62 +16,64 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from zkboot import files
 from zkboot.errors import SettingsError
 from zkboot.host import clock
-from zkboot.monitoring import figures
+from zkboot.monitoring import metrics_collector
 from zkboot.monitoring.metrics import METRICS
 from zkboot.settings import metrics_properties
 from zkboot.settings.keys import Settings
-from zkboot.settings.loading import load
+from zkboot.settings.loading import load_settings
 from zkboot.zookeeper.protocol.four_letter_words import ResponseBuffer
 
-UNITS = {"Seconds": "_seconds", "Milliseconds": "_milliseconds", "Percent": "_percent"}
-WRITTEN = "zkboot_figures_timestamp_seconds"
-OLD = 5  # older metrics are not served, because they could wrongly say that all is well
-TIMEOUT = 5.0  # for scraping ZooKeeper, and for each client
+SUFFIX_BY_UNIT = {"Seconds": "_seconds", "Milliseconds": "_milliseconds", "Percent": "_percent"}
+TIMESTAMP_METRIC_NAME = "zkboot_figures_timestamp_seconds"
+MAX_AGE_RECOVER_INTERVALS = 5  # older metrics are not served, because they could wrongly say that all is well
+TIMEOUT_SECONDS = 5.0  # for scraping ZooKeeper, and for each client
 
 
-def name_of(metric: str) -> str:
+def to_prometheus_name(metric: str) -> str:
     """Return Prometheus's name of a metric, such as zkboot_backup_age_seconds for BackupAge."""
-    words = re.sub("([A-Z])", "_\\1", metric).lower()
-    return f"zkboot{words}{UNITS.get(METRICS[metric].unit, '')}"
+    snake_case = re.sub("([A-Z])", "_\\1", metric).lower()
+    return f"zkboot{snake_case}{SUFFIX_BY_UNIT.get(METRICS[metric].unit, '')}"
 
 
-def page(settings: Settings) -> str:
+def render_metrics_page(settings: Settings) -> str:
     """Return zkboot's metrics followed by ZooKeeper's. A part that cannot be read is left out."""
-    return "".join(_own(settings)) + _of_server(metrics_properties.own_port(settings.zookeeper.metrics_port))
+    return "".join(_render_zkboot_metrics(settings)) + _scrape_zookeeper_metrics(
+        metrics_properties.derive_provider_port(settings.zookeeper.metrics_port)
+    )
 
 
-def _own(settings: Settings) -> Iterator[str]:
+def _render_zkboot_metrics(settings: Settings) -> Iterator[str]:
     try:
-        told = json.loads(files.read_text(figures.last(settings)) or "{}")
+        document = json.loads(files.read_text(metrics_collector.get_latest_metrics_path(settings)) or "{}")
     except (OSError, ValueError):
         return
-    if "_aws" not in told:
+    if "_aws" not in document:
         return
-    written = told["_aws"]["Timestamp"] / 1000
-    yield _gauge(WRITTEN, "when zkboot wrote its metrics, in seconds since 1970", written)
-    if clock.NodeClock().now() - written > OLD * settings.timing.recover_interval:
+    written_at = document["_aws"]["Timestamp"] / 1000
+    yield _format_gauge(TIMESTAMP_METRIC_NAME, "when zkboot wrote its metrics, in seconds since 1970", written_at)
+    if clock.SystemClock().now() - written_at > MAX_AGE_RECOVER_INTERVALS * settings.timing.recover_interval:
         return
-    for metric, about in METRICS.items():
-        if metric in told:
-            yield _gauge(name_of(metric), about.help, told[metric])
+    for metric, definition in METRICS.items():
+        if metric in document:
+            yield _format_gauge(to_prometheus_name(metric), definition.help, document[metric])
 
 
-def _gauge(name: str, about: str, value: float) -> str:
-    return f"# HELP {name} {about}\n# TYPE {name} gauge\n{name} {value}\n"
+def _format_gauge(name: str, help_text: str, value: float) -> str:
+    return f"# HELP {name} {help_text}\n# TYPE {name} gauge\n{name} {value}\n"
 
 
-def _of_server(port: int) -> str:
+def _scrape_zookeeper_metrics(port: int) -> str:
     """Return ZooKeeper's own metrics page, or "" if no server runs.
 
     ZooKeeper has metrics for each top-level znode. If there are very many such znodes, only the first of them are kept.
     """
-    connection = http.client.HTTPConnection(metrics_properties.HOST, port, timeout=TIMEOUT)
+    connection = http.client.HTTPConnection(metrics_properties.PROVIDER_HOST, port, timeout=TIMEOUT_SECONDS)
     try:
         connection.request("GET", "/metrics")
         response = connection.getresponse()
         lines = ResponseBuffer()
-        while piece := response.read(1 << 16):
-            lines.add_chunk(piece)
+        while chunk := response.read(1 << 16):
+            lines.add_chunk(chunk)
         return lines.to_text() if response.status == http.client.OK and not response.length else ""
     except (OSError, http.client.HTTPException):
         return ""
@@ -79,17 +81,17 @@ def _of_server(port: int) -> str:
         connection.close()
 
 
-def server(settings: Settings) -> ThreadingHTTPServer:
+def create_http_server(settings: Settings) -> ThreadingHTTPServer:
     """Create the HTTP server for the metrics page, which listens at all addresses of this machine."""
 
     class Handler(BaseHTTPRequestHandler):
-        timeout = TIMEOUT
+        timeout = TIMEOUT_SECONDS
 
         def do_GET(self) -> None:
             if self.path.partition("?")[0] != "/metrics":
                 self.send_error(404, explain="the metrics are at /metrics")
                 return
-            body = page(settings).encode()
+            body = render_metrics_page(settings).encode()
             self.send_response(200)
             self.send_header("Content-Type", "text/plain; version=0.0.4; charset=utf-8")
             self.send_header("Content-Length", str(len(body)))
@@ -112,7 +114,7 @@ def server(settings: Settings) -> ThreadingHTTPServer:
 
 def main() -> None:
     try:
-        settings = load(None, {})
+        settings = load_settings(None, {})
     except SettingsError as error:
         raise SystemExit(str(error)) from error
     port = settings.zookeeper.metrics_port
@@ -120,13 +122,13 @@ def main() -> None:
         print("no metrics are shown to Prometheus, because zookeeper.metrics_port is 0")
         return
     try:
-        page = server(settings)
+        http_server = create_http_server(settings)
     except OSError as error:
         raise SystemExit(
             f"zookeeper.metrics_port is {port}, and this port cannot be opened: {error.strerror}. "
             "Choose another port, or stop the program that uses it (`sudo ss -ltnp` names it)"
         ) from error
-    page.serve_forever()
+    http_server.serve_forever()
 
 
 if __name__ == "__main__":

@@ -6,21 +6,21 @@ from typing import NamedTuple
 
 from cryptography import x509
 
-from zkboot.aws.session import asking
-from zkboot.aws.session import clients as aws_clients
+from zkboot.aws.session import get_shared_clients as aws_clients
+from zkboot.aws.session import translate_aws_errors
 from zkboot.errors import StaleState, UnknownFact, UsageError, ZkbootError
 from zkboot.loop.fact_gathering import observe_cluster
 from zkboot.loop.node_state import NodeState
 from zkboot.model import SERVING_MODES, Observation, Reconfiguration, Unknown
 from zkboot.operator.member_wakeup import wake_members
 from zkboot.operator.renewal import overwrite
-from zkboot.settings.forms import NAME
 from zkboot.settings.keys import Settings
-from zkboot.tls import authority, clients, company, ledger, parameters
-from zkboot.tls.clients import SHARED
+from zkboot.settings.string_formats import CLUSTER_NAME
+from zkboot.tls import authority, ca_parameters, client_ledger, client_trust, external_ca
+from zkboot.tls.client_trust import SHARED_CERTIFICATE_NAME
 from zkboot.world import StateStore, World
 
-RESERVED = (SHARED, "member", parameters.MEMBERS, parameters.CLIENTS)
+RESERVED = (SHARED_CERTIFICATE_NAME, "member", ca_parameters.MEMBER_CA_PURPOSE, ca_parameters.CLIENT_CA_PURPOSE)
 THEIR_OWN = "(each certificate's subject)"  # in place of the identity, for a company's CA
 MOST = 200  # a server names all its CAs in one message of the handshake, and Java takes 32 KiB
 
@@ -33,54 +33,64 @@ class Client(NamedTuple):
 
 
 def listed(store: StateStore, cluster: str) -> list[Client]:
-    accepted = clients.read(store, cluster)
-    shared = Client(SHARED, f"CN={parameters.CLIENT},O={cluster}", parameters.names(cluster)[1], "")
+    accepted = client_trust.read_trust_list(store, cluster)
+    shared = Client(
+        SHARED_CERTIFICATE_NAME,
+        f"CN={ca_parameters.CLIENT_COMMON_NAME},O={cluster}",
+        ca_parameters.build_parameter_names(cluster)[1],
+        "",
+    )
     certificates = [_client(cluster, name, ca) for name, ca in sorted(accepted.cas.items())]
-    return [shared, *certificates] if accepted.shared else certificates
+    return [shared, *certificates] if accepted.accepts_shared_certificate else certificates
 
 
 def issue(store: StateStore, settings: Settings, name: str, ca_file: str | None = None) -> Client:
     """Write the application's file to SSM. An existing certificate stays, and its file gets the servers' present CAs.
 
-    With `ca_file`, the file has no key, but admits all certificates of that CA: see `zkboot.tls.company`.
+    With `ca_file`, the file has no key, but admits all certificates of that CA: see `zkboot.tls.external_ca`.
     """
     cluster = settings.cluster
     now = time.time()
     wrong = UsageError(
-        f"{name!r} cannot name a client", f"use {NAME.words}, but no - at the start, and not {', '.join(RESERVED)}"
+        f"{name!r} cannot name a client", f"use {CLUSTER_NAME.description}, but no - at the start, and not {', '.join(RESERVED)}"
     )
-    if not NAME.fits(name) or name in RESERVED:
+    if not CLUSTER_NAME.matches(name) or name in RESERVED:
         raise wrong
-    theirs = None if ca_file is None else company.read(ca_file, cluster, now)
-    shared = store.get_secret(parameters.names(cluster)[1])
+    theirs = None if ca_file is None else external_ca.read_ca_certificate(ca_file, cluster, now)
+    shared = store.get_secret(ca_parameters.build_parameter_names(cluster)[1])
     if shared is None:
         raise ZkbootError(f"cluster {cluster} has no TLS yet", 'set zookeeper.tls = "on" first')
-    known = ledger.read(store, cluster)
-    accepted = clients.read(store, cluster).without_revoked(known.words)
+    known = client_ledger.read_ledger(store, cluster)
+    accepted = client_trust.read_trust_list(store, cluster).without_revoked(known.entries)
     if name.startswith("-") and name not in accepted.cas:  # 0.8.0 has issued such names, and they need the servers' new CAs too
         raise wrong
     if len({name, *accepted.cas}) > MOST:
         raise ZkbootError(f"cluster {cluster} has {MOST} client certificates, the most possible", "revoke one first")
-    file = clients.file_of(store, cluster, name)
-    if file and (clients.revocation(file.ca) in known.words or file.ca.not_valid_after_utc.timestamp() <= now):
+    file = client_trust.read_client_bundle(store, cluster, name)
+    if file and (client_trust.build_revocation_entry(file.ca) in known.entries or file.ca.not_valid_after_utc.timestamp() <= now):
         file = None
-    if file and theirs and not company.is_for(file, theirs):
+    if file and theirs and not external_ca.has_cross_certificate_for(file, theirs):
         raise UsageError(f"{name} has another certificate or CA: nothing was done", "choose a new name, or revoke this one first")
     if file is None and theirs is not None:
-        file = company.cross_signed(theirs, name, cluster, now)
+        file = external_ca.create_cross_certificate(theirs, name, cluster, now)
     elif file is None:
-        new = authority.make(f"CA of {name}", cluster, now)
-        file = clients.File(authority.sign(new, name, (), now, authority.AUTHORITY_DAYS).pem, new.certificate)
+        new = authority.create_ca(f"CA of {name}", cluster, now)
+        file = client_trust.ClientCertificateBundle(
+            authority.issue_certificate(new, name, (), now, authority.CA_VALIDITY_DAYS).pem, new.certificate
+        )
     accepted = accepted._replace(cas={**accepted.cas, name: file.ca})
-    ledger.add(store, cluster, known, accepted.words)
-    overwrite(settings.aws, clients.parameter_of(cluster, name), file.pem + _servers(shared))
+    client_ledger.append_entries(store, cluster, known, accepted.required_ledger_entries)
+    overwrite(settings.aws, client_trust.build_client_parameter_name(cluster, name), file.pem + _servers(shared))
     _write(store, cluster, accepted)
     return _client(cluster, name, file.ca)
 
 
 def has_valid_key(store: StateStore, cluster: str, name: str) -> bool:
     """Whether the servers accept a certificate of this name, which `issue_certificate` would keep."""
-    return name in clients.read(store, cluster).without_revoked(ledger.read(store, cluster).words).cas
+    return (
+        name
+        in client_trust.read_trust_list(store, cluster).without_revoked(client_ledger.read_ledger(store, cluster).entries).cas
+    )
 
 
 def expect_known(store: StateStore, cluster: str, name: str) -> None:
@@ -88,7 +98,9 @@ def expect_known(store: StateStore, cluster: str, name: str) -> None:
 
     A name also counts if only its file is left, because `issue_certificate` would bring that certificate back.
     """
-    if name in clients.read(store, cluster).marks or (NAME.fits(name) and store.get_secret(clients.parameter_of(cluster, name))):
+    if name in client_trust.read_trust_list(store, cluster).fingerprints or (
+        CLUSTER_NAME.matches(name) and store.get_secret(client_trust.build_client_parameter_name(cluster, name))
+    ):
         return
     raise UsageError(f"cluster {cluster} has no valid certificate {name!r}", "`zkboot client list` shows the valid ones")
 
@@ -100,18 +112,18 @@ def revoke(store: StateStore, settings: Settings, name: str) -> None:
     repeated.
     """
     cluster = settings.cluster
-    known = ledger.read(store, cluster)
-    accepted = clients.read(store, cluster)
-    words = {clients.REVOKED + SHARED} if name == SHARED else set()
+    known = client_ledger.read_ledger(store, cluster)
+    accepted = client_trust.read_trust_list(store, cluster)
+    words = {client_trust.REVOKED_ENTRY_PREFIX + SHARED_CERTIFICATE_NAME} if name == SHARED_CERTIFICATE_NAME else set()
     if name in accepted.cas:
-        words.add(clients.revocation(accepted.cas[name]))
-    ledger.add(store, cluster, known, accepted.words | words)
-    if name != SHARED:  # the shared file stays, because it also publishes the servers' CAs
-        ssm = aws_clients(settings.aws).client("ssm")
-        parameter = clients.parameter_of(cluster, name)
-        with asking("ssm:DeleteParameter", f"the revoked {parameter}"), suppress(ssm.exceptions.ParameterNotFound):
+        words.add(client_trust.build_revocation_entry(accepted.cas[name]))
+    client_ledger.append_entries(store, cluster, known, accepted.required_ledger_entries | words)
+    if name != SHARED_CERTIFICATE_NAME:  # the shared file stays, because it also publishes the servers' CAs
+        ssm = aws_clients(settings.aws).get_client("ssm")
+        parameter = client_trust.build_client_parameter_name(cluster, name)
+        with translate_aws_errors("ssm:DeleteParameter", f"the revoked {parameter}"), suppress(ssm.exceptions.ParameterNotFound):
             ssm.delete_parameter(Name=parameter)
-    _write(store, cluster, accepted.without_revoked(known.words | words))
+    _write(store, cluster, accepted.without_revoked(known.entries | words))
 
 
 def reload(world: World, settings: Settings) -> None:
@@ -142,18 +154,18 @@ def _wake_through_own_server(world: World, settings: Settings, seen: Observation
     return False
 
 
-def _write(store: StateStore, cluster: str, accepted: clients.Accepted) -> None:
+def _write(store: StateStore, cluster: str, accepted: client_trust.ClientTrustList) -> None:
     try:
-        clients.write(store, cluster, accepted)
+        client_trust.write_trust_list(store, cluster, accepted)
     except StaleState as error:
         raise StaleState("somebody else has just changed the client certificates", "run the command again") from error
 
 
 def _servers(shared: str) -> str:
     """Return the servers' CAs from the shared client file, in which they follow the key, the certificate and its CA."""
-    return "".join([block.group() for block in parameters.BLOCK.finditer(shared)][3:])
+    return "".join([block.group() for block in ca_parameters.PEM_BLOCK_PATTERN.finditer(shared)][3:])
 
 
 def _client(cluster: str, name: str, ca: x509.Certificate) -> Client:
-    identity = THEIR_OWN if company.is_companys(ca) else f"CN={name},O={cluster}"
-    return Client(name, identity, clients.parameter_of(cluster, name), f"{ca.not_valid_after_utc:%Y-%m-%d}")
+    identity = THEIR_OWN if external_ca.is_bridge_to_external_ca(ca) else f"CN={name},O={cluster}"
+    return Client(name, identity, client_trust.build_client_parameter_name(cluster, name), f"{ca.not_valid_after_utc:%Y-%m-%d}")

@@ -10,15 +10,15 @@ import argparse
 import time
 from typing import NamedTuple
 
-from zkboot.aws.s3 import S3Store
-from zkboot.aws.session import asking, clients, region_of_environment
+from zkboot.aws.s3_store import S3Store
+from zkboot.aws.session import find_default_region, get_shared_clients, translate_aws_errors
 from zkboot.errors import UnknownFact, UsageError
-from zkboot.settings.forms import NAME
 from zkboot.settings.keys import Aws, Settings
-from zkboot.settings.loading import load
-from zkboot.tls import parameters
-from zkboot.tls.clients import read_from_ssm
-from zkboot.tls.parameters import CLIENTS, MEMBERS, SPREAD, Authorities
+from zkboot.settings.loading import load_settings
+from zkboot.settings.string_formats import CLUSTER_NAME
+from zkboot.tls import ca_parameters
+from zkboot.tls.ca_parameters import CA_SIGNING_DELAY_SECONDS, CLIENT_CA_PURPOSE, MEMBER_CA_PURPOSE, ClusterCas
+from zkboot.tls.client_trust import read_trust_list_from_ssm
 from zkboot.world import StateStore
 
 KNOWN = 2 * 3600.0  # after this time, every running member trusts a new CA
@@ -36,7 +36,7 @@ class Step(NamedTuple):
 def renew(options: argparse.Namespace) -> str:
     """Take the next step of the rotation. Return a message that says what was done, and what the operator must do next."""
     cluster, aws = _where(options)
-    at, client_at = parameters.names(cluster)
+    at, client_at = ca_parameters.build_parameter_names(cluster)
     store = S3Store(Settings(cluster, aws))
     text = store.get_secret(at)
     client = store.get_secret(client_at)
@@ -46,7 +46,7 @@ def renew(options: argparse.Namespace) -> str:
             " --cluster or --region"
         )
     now = time.time()
-    step = next_step(cluster, None if text is None else parameters.of_text(text, cluster, at), client, now)
+    step = next_step(cluster, None if text is None else ca_parameters.parse_cas(text, cluster, at), client, now)
     for name, value in ((at, step.authorities), (client_at, step.client)):
         if value is not None:
             overwrite(aws, name, value)
@@ -65,7 +65,7 @@ def _warn_of_application_keys(store: StateStore, cluster: str) -> str:
     Each application has a CA of its own, which outlives the cluster's CAs. An operator who ends the cluster's CAs must know that.
     """
     try:
-        names = ", ".join(read_from_ssm(store, cluster).cas)
+        names = ", ".join(read_trust_list_from_ssm(store, cluster).cas)
     except UnknownFact:  # the command needs no right to read these parameters
         names = "all applications in `zkboot client list`"
     if not names:
@@ -78,31 +78,35 @@ def _warn_of_application_keys(store: StateStore, cluster: str) -> str:
 
 def overwrite(aws: Aws, name: str, value: str) -> None:
     """Overwrite a SecureString parameter in SSM. The nodes' role may not do this."""
-    with asking("ssm:PutParameter", f"the parameter {name}"):
+    with translate_aws_errors("ssm:PutParameter", f"the parameter {name}"):
         tier = "Intelligent-Tiering"  # the free tier, unless a company's large CA makes the value longer than 4 KB
-        clients(aws).client("ssm").put_parameter(Name=name, Value=value, Type="SecureString", Overwrite=True, Tier=tier)
+        get_shared_clients(aws).get_client("ssm").put_parameter(
+            Name=name, Value=value, Type="SecureString", Overwrite=True, Tier=tier
+        )
 
 
-def next_step(cluster: str, known: Authorities | None, client: str | None, now: float) -> Step:
-    if known is None or known.of(MEMBERS)[-1].ends <= now:
-        new = parameters.new(cluster, now)
+def next_step(cluster: str, known: ClusterCas | None, client: str | None, now: float) -> Step:
+    if known is None or known.filter_by_purpose(MEMBER_CA_PURPOSE)[-1].expires_at <= now:
+        new = ca_parameters.create_cluster_cas(cluster, now)
         said = "the cluster's CAs are new. Members use them within an hour, and then every client must fetch its file again"
-        return Step(parameters.to_text(new), parameters.client_file(new, now), said)
-    newest = known.of(CLIENTS)[-1]
-    learned = newest.begins + KNOWN
-    signs = newest.begins + SPREAD
-    if client is None or newest.pem not in client:
+        return Step(ca_parameters.serialize_cas(new), ca_parameters.issue_client_bundle(new, now), said)
+    newest = known.filter_by_purpose(CLIENT_CA_PURPOSE)[-1]
+    learned = newest.valid_from + KNOWN
+    signs = newest.valid_from + CA_SIGNING_DELAY_SECONDS
+    if client is None or newest.certificate_pem not in client:
         if now < learned:
             return Step(None, None, f"not all members know the new CAs yet: run this again after {_instant(learned)}")
         said = f"there is a new file for clients: each must fetch it before {_instant(signs)}, when members use new certificates"
-        return Step(None, parameters.client_file(known, now, newest), said)
-    over = signs + parameters.LIFE
-    if len(known.of(CLIENTS)) > 1 and now < over:
+        return Step(None, ca_parameters.issue_client_bundle(known, now, newest), said)
+    over = signs + ca_parameters.MEMBER_CERTIFICATE_VALIDITY_SECONDS
+    if len(known.filter_by_purpose(CLIENT_CA_PURPOSE)) > 1 and now < over:
         return Step(None, None, f"nothing is left to do: the old CAs stay valid until {_instant(over)}")
-    trusted = Authorities(tuple(one for whose in (MEMBERS, CLIENTS) for one in known.trusted(whose, now)))
-    both = Authorities(trusted.known + parameters.new(cluster, now).known)
+    trusted = ClusterCas(
+        tuple(one for whose in (MEMBER_CA_PURPOSE, CLIENT_CA_PURPOSE) for one in known.list_trusted_cas(whose, now))
+    )
+    both = ClusterCas(trusted.cas + ca_parameters.create_cluster_cas(cluster, now).cas)
     said = f"there are new CAs, and members use them within an hour: run this again after {_instant(now + KNOWN)}"
-    return Step(parameters.to_text(both), None, said)
+    return Step(ca_parameters.serialize_cas(both), None, said)
 
 
 def _where(options: argparse.Namespace) -> tuple[str, Aws]:
@@ -112,11 +116,11 @@ def _where(options: argparse.Namespace) -> tuple[str, Aws]:
     """
 
     if not options.cluster:
-        settings = load(options.config, options.set)
+        settings = load_settings(options.config, options.set)
         return settings.cluster, settings.aws
-    if not NAME.fits(options.cluster):
-        raise UsageError(f"--cluster {options.cluster}: a cluster's name is {NAME.words}")
-    region = options.region or region_of_environment()
+    if not CLUSTER_NAME.matches(options.cluster):
+        raise UsageError(f"--cluster {options.cluster}: a cluster's name is {CLUSTER_NAME.description}")
+    region = options.region or find_default_region()
     if not region:
         raise UsageError("name the region of the cluster: --region, or AWS_REGION in the environment")
     return options.cluster, Aws(bucket="", region=region, witness=f"/zkboot/{options.cluster}/cluster-id")

@@ -3,8 +3,8 @@
 from itertools import product
 from typing import NamedTuple
 
-from zkboot.aws.session import asking, clients
-from zkboot.monitoring.metrics import DIMENSION, NAMESPACE
+from zkboot.aws.session import get_shared_clients, translate_aws_errors
+from zkboot.monitoring.metrics import CLUSTER_DIMENSION, NAMESPACE
 from zkboot.remote import discovery, verdict
 from zkboot.remote.facts import FRESH, Dispensable, describe, members_of, versions_of
 from zkboot.settings.keys import Aws
@@ -57,11 +57,11 @@ def _metrics(aws: Aws, names: list[str], now: float) -> dict[str, dict[str, floa
     asked = {f"m{number}": pair for number, pair in enumerate(product(names, STATISTICS))}
     queries = []
     for key, (name, metric) in asked.items():
-        which = {"Namespace": NAMESPACE, "MetricName": metric, "Dimensions": [{"Name": DIMENSION, "Value": name}]}
+        which = {"Namespace": NAMESPACE, "MetricName": metric, "Dimensions": [{"Name": CLUSTER_DIMENSION, "Value": name}]}
         queries.append({"Id": key, "MetricStat": {"Metric": which, "Period": 60, "Stat": STATISTICS[metric]}})
     found: dict[str, dict[str, float]] = {name: {} for name in names}
-    with asking("cloudwatch:GetMetricData", aws.region):
-        paginator = clients(aws).client("cloudwatch").get_paginator("get_metric_data")
+    with translate_aws_errors("cloudwatch:GetMetricData", aws.region):
+        paginator = get_shared_clients(aws).get_client("cloudwatch").get_paginator("get_metric_data")
         for first in range(0, len(queries), MOST_QUERIES):
             some = queries[first : first + MOST_QUERIES]
             start = int(now - FRESH) // 60 * 60 + 60  # AWS would round it down

@@ -8,13 +8,13 @@ import tomllib
 from collections.abc import Mapping
 from typing import Any
 
-from zkboot.aws.group import launch_template
-from zkboot.aws.s3 import S3Store
-from zkboot.aws.session import asking, clients, date_of, region_of_environment
+from zkboot.aws.auto_scaling import get_launch_template_spec
+from zkboot.aws.s3_store import S3Store
+from zkboot.aws.session import find_default_region, get_shared_clients, parse_response_date, translate_aws_errors
 from zkboot.errors import SettingsError, UsageError
-from zkboot.settings import forms
+from zkboot.settings import string_formats
 from zkboot.settings.keys import Aws, Settings
-from zkboot.settings.loading import load
+from zkboot.settings.loading import load_settings
 from zkboot.text import escape_unprintable
 
 TAG = "zkboot:cluster"
@@ -28,9 +28,11 @@ IN_USER_DATA = re.compile(r"path: /etc/zkboot/zkboot\.toml\n(?: {4}.*\n)*? {4}co
 
 def access(region: str | None, cluster: str | None = None) -> Aws:
     """Validate the region and the cluster name that the operator typed, and return AWS settings for them. Raises UsageError."""
-    if cluster is not None and not forms.NAME.fits(cluster):
-        raise UsageError(f"--cluster {escape_unprintable(cluster)}: a cluster's name is {forms.NAME.words}")
-    region = region or region_of_environment()
+    if cluster is not None and not string_formats.CLUSTER_NAME.matches(cluster):
+        raise UsageError(
+            f"--cluster {escape_unprintable(cluster)}: a cluster's name is {string_formats.CLUSTER_NAME.description}"
+        )
+    region = region or find_default_region()
     if not re.fullmatch(r"[a-z]+(-[a-z]+)+-\d+", region):
         problem = f"{escape_unprintable(region)} is not a region such as eu-west-1" if region else "no region is known"
         raise UsageError(problem, "name the region of the cluster: --region, or AWS_REGION in the environment")
@@ -44,8 +46,8 @@ def groups(aws: Aws, cluster: str = "") -> tuple[dict[str, list[Any]], float]:
     """
     wanted = {"Name": f"tag:{TAG}", "Values": [cluster]} if cluster else {"Name": "tag-key", "Values": [TAG]}
     found: dict[str, list[Any]] = {}
-    with asking("autoscaling:DescribeAutoScalingGroups", aws.region):
-        paginator = clients(aws).client("autoscaling").get_paginator("describe_auto_scaling_groups")
+    with translate_aws_errors("autoscaling:DescribeAutoScalingGroups", aws.region):
+        paginator = get_shared_clients(aws).get_client("autoscaling").get_paginator("describe_auto_scaling_groups")
         pages = list(paginator.paginate(Filters=[wanted], PaginationConfig={"PageSize": 100}))
         for group in sorted((g for page in pages for g in page["AutoScalingGroups"]), key=lambda g: g["AutoScalingGroupName"]):
             found.setdefault(tags_of(group)[TAG], []).append(group)
@@ -55,7 +57,7 @@ def groups(aws: Aws, cluster: str = "") -> tuple[dict[str, list[Any]], float]:
             " If the stack is gone, --set aws.bucket=BUCKET finds its backups"
         )
         raise UsageError(f"no Auto Scaling group in {aws.region} has the tag {TAG}={cluster}", advice)
-    return found, date_of(pages[0])
+    return found, parse_response_date(pages[0])
 
 
 def tags_of(resource: Mapping[str, Any]) -> dict[str, str]:
@@ -76,17 +78,19 @@ def settings(cluster: str, region: str | None, overrides: Mapping[str, str]) -> 
         advice = "run terraform apply, or name the bucket: --set aws.bucket=NAME"
         raise SettingsError(f"the settings of cluster {cluster} cannot be read from its stack: {error}", advice) from error
     own = {"cluster": cluster, "aws.region": aws.region, "aws.log_group": f"/zkboot/{cluster}"}
-    return load(os.devnull, {**own, **shared, **overrides})
+    return load_settings(os.devnull, {**own, **shared, **overrides})
 
 
 def _of_stack(aws: Aws, cluster: str) -> Any:
     """Read the settings from the stack's SSM parameter, or from the user data if the stack has none. Raises ValueError."""
     if text := S3Store(Settings(cluster, aws)).get_secret(f"/zkboot/{cluster}/stack"):
         return json.loads(text)
-    template = launch_template(groups(aws, cluster)[0][cluster][0])
-    with asking("ec2:DescribeLaunchTemplateVersions", f"the launch template of {cluster}"):
+    template = get_launch_template_spec(groups(aws, cluster)[0][cluster][0])
+    with translate_aws_errors("ec2:DescribeLaunchTemplateVersions", f"the launch template of {cluster}"):
         asked = {"LaunchTemplateId": template["LaunchTemplateId"], "Versions": [template.get("Version", "$Default")]}
-        (version,) = clients(aws).client("ec2").describe_launch_template_versions(**asked)["LaunchTemplateVersions"]
+        (version,) = (
+            get_shared_clients(aws).get_client("ec2").describe_launch_template_versions(**asked)["LaunchTemplateVersions"]
+        )
     found = IN_USER_DATA.search(base64.b64decode(version["LaunchTemplateData"].get("UserData", "")).decode())
     if found is None:
         raise ValueError("the user data has no zkboot.toml")

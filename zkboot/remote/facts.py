@@ -9,24 +9,24 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, nullcontext, suppress
 from typing import Any, NamedTuple
 
-from zkboot.aws.group import template_of
-from zkboot.aws.imds import OBSERVERS
-from zkboot.aws.logs import LogGroup
-from zkboot.aws.s3 import S3Store
-from zkboot.aws.session import asking, clients
+from zkboot.aws.auto_scaling import format_template_id_and_version
+from zkboot.aws.cloudwatch_logs import LogGroup
+from zkboot.aws.imds import OBSERVER_GROUP_SUFFIX
+from zkboot.aws.s3_store import S3Store
+from zkboot.aws.session import get_shared_clients, translate_aws_errors
 from zkboot.errors import UnknownFact
 from zkboot.loop import pause
 from zkboot.loop.pause import Pause
 from zkboot.model import ClusterRecord
-from zkboot.monitoring.logs.journal import METRICS
+from zkboot.monitoring.logs.journal import METRICS_STREAM
 from zkboot.record import store as records
 from zkboot.remote import discovery
 from zkboot.remote.reasons import Reason, of_metrics
 from zkboot.settings.keys import Aws, Settings
 from zkboot.text import escape_unprintable
-from zkboot.tls import wish
-from zkboot.tls.levels import WANTED_LEVEL
+from zkboot.tls import stage_selection
 from zkboot.tls.status import TlsStatus
+from zkboot.tls.tls_stages import STAGE_BY_TLS_SETTING
 
 FRESH = 180.0  # older metrics count as unknown, unless timing.recover_interval is longer than a minute
 MUTE = 600.0  # this long after its launch, an instance that reaches AWS has sent a log message
@@ -157,8 +157,8 @@ def gather(settings: Settings) -> Facts:
     members = {member.id: member for member in _living(settings, list(members_of(found[cluster])), now, optional)}
     record, _ = records.read_record(store, cluster) or (None, "")
     levels = {number: claim.tls for number, claim in record.members.items() if claim.instance_id in members} if record else {}
-    tls = TlsStatus(levels, wish.named(settings.zookeeper, levels.values()), None)
-    reports = records.read_reports(store, cluster) if tls.refreshes else {}
+    tls = TlsStatus(levels, stage_selection.resolve_tls_setting(settings.zookeeper, levels.values()), None)
+    reports = records.read_reports(store, cluster) if tls.remaining_rolling_restarts else {}
     facts = Facts(
         cluster,
         now,
@@ -168,12 +168,14 @@ def gather(settings: Settings) -> Facts:
         pause=pause.read_pause(store, cluster),
         refreshes=tuple(refresh for name in names for refresh in _refresh(settings, name)),
         activities=_fetch_activities_newest_first(settings, names),
-        tls_steps=tls.refreshes,
+        tls_steps=tls.remaining_rolling_restarts,
         tls_holdouts=tuple(
-            i for i, report in reports.items() if i in members and report.desired_tls_stage != WANTED_LEVEL[tls.wish]
+            i
+            for i, report in reports.items()
+            if i in members and report.desired_tls_stage != STAGE_BY_TLS_SETTING[tls.desired_mode]
         ),
         rebalances=not any(
-            process["ProcessName"] == "AZRebalance" and not group["AutoScalingGroupName"].endswith(OBSERVERS)
+            process["ProcessName"] == "AZRebalance" and not group["AutoScalingGroupName"].endswith(OBSERVER_GROUP_SUFFIX)
             for group in found[cluster]
             for process in group.get("SuspendedProcesses", ())
         ),
@@ -185,7 +187,7 @@ def gather(settings: Settings) -> Facts:
         without_logs = []
         for instance in late:
             launched_ms = int((now - facts.launching_for(instance)) * 1000)
-            if not any(logs.read(launched_ms, None, instance.id)):
+            if not any(logs.read_events(launched_ms, None, instance.id)):
                 without_logs.append(instance.id)
         facts = facts._replace(mute=tuple(without_logs))
     images = {member.image for member in facts.members if member.image}
@@ -211,8 +213,10 @@ def _with_consoles(aws: Aws, facts: Facts) -> Facts:
 def _read_console(aws: Aws, instance: str) -> str:
     """Quote zkboot's last lines on the instance's console, or say why there are none."""
     try:
-        with asking("ec2:GetConsoleOutput", instance):
-            output = clients(aws).client("ec2").get_console_output(InstanceId=instance, Latest=True).get("Output", "")
+        with translate_aws_errors("ec2:GetConsoleOutput", instance):
+            output = (
+                get_shared_clients(aws).get_client("ec2").get_console_output(InstanceId=instance, Latest=True).get("Output", "")
+            )
     except UnknownFact as error:
         return f"the cause is unknown, because its console cannot be read ({error.problem})"
     if lines := ON_CONSOLE.findall(output)[-CONSOLE_LINES:]:
@@ -222,11 +226,11 @@ def _read_console(aws: Aws, instance: str) -> str:
 
 def members_of(groups: Sequence[Any]) -> Iterator[Member]:
     for group in groups:
-        wanted = template_of(group)
+        wanted = format_template_id_and_version(group)
         name = group["AutoScalingGroupName"]
-        observer = name.endswith(OBSERVERS)
+        observer = name.endswith(OBSERVER_GROUP_SUFFIX)
         for one in group["Instances"]:
-            outdated = bool(wanted) and template_of(one) != wanted
+            outdated = bool(wanted) and format_template_id_and_version(one) != wanted
             yield Member(one["InstanceId"], one["AvailabilityZone"], one["LifecycleState"], outdated, observer, group=name)
 
 
@@ -259,8 +263,8 @@ def describe(aws: Aws, clusters: list[str], members: Sequence[Member], optional:
     """
 
     def ask(subject: str, **which: object) -> dict[str, tuple[str, str]]:
-        with asking("ec2:DescribeInstances", subject):
-            pages = clients(aws).client("ec2").get_paginator("describe_instances").paginate(**which)
+        with translate_aws_errors("ec2:DescribeInstances", subject):
+            pages = get_shared_clients(aws).get_client("ec2").get_paginator("describe_instances").paginate(**which)
             found = pages.search("Reservations[].Instances[].[InstanceId, State.Name, ImageId]")
             return {instance: (state, image) for instance, state, image in found}
 
@@ -285,9 +289,9 @@ def versions_of(aws: Aws, images: set[str], optional: Dispensable) -> dict[str, 
     The versions are tags, which only the image's owner sees.
     """
     named = {image: image for image in images}
-    with optional(), asking("ec2:DescribeImages", aws.region):
+    with optional(), translate_aws_errors("ec2:DescribeImages", aws.region):
         wanted = [{"Name": "tag-key", "Values": ["zkboot:version"]}]
-        for image in clients(aws).client("ec2").describe_images(Owners=["self"], Filters=wanted)["Images"]:
+        for image in get_shared_clients(aws).get_client("ec2").describe_images(Owners=["self"], Filters=wanted)["Images"]:
             tags = discovery.tags_of(image)
             own = image["ImageId"]
             parts = f"ZooKeeper {tags.get('zkboot:zookeeper', '?')}, Java {tags.get('zkboot:java', '?')}, {own}"
@@ -298,25 +302,31 @@ def versions_of(aws: Aws, images: set[str], optional: Dispensable) -> dict[str, 
 def _metrics(logs: LogGroup, since: float) -> dict[str, list[dict[str, Any]]]:
     """Return the metrics that each instance has logged, the newest last."""
     found: dict[str, list[dict[str, Any]]] = {}
-    for event in logs.read(int(since * 1000), None, "", pattern='"CloudWatchMetrics"'):
+    for event in logs.read_events(int(since * 1000), None, "", filter_pattern='"CloudWatchMetrics"'):
         instance, _, unit = event.stream.partition("/")
         with suppress(ValueError, TypeError):  # any program on the instance can write into its journal
-            if unit == METRICS:
-                found.setdefault(instance, []).append(json.loads(event.message) | {"Time": event.time / 1000})
+            if unit == METRICS_STREAM:
+                found.setdefault(instance, []).append(json.loads(event.message) | {"Time": event.timestamp_ms / 1000})
     return found
 
 
 def _refresh(settings: Settings, group: str) -> Iterator[Refresh]:
-    with asking("autoscaling:DescribeInstanceRefreshes", group):
-        answer = clients(settings.aws).client("autoscaling").describe_instance_refreshes(AutoScalingGroupName=group, MaxRecords=1)
+    with translate_aws_errors("autoscaling:DescribeInstanceRefreshes", group):
+        answer = (
+            get_shared_clients(settings.aws)
+            .get_client("autoscaling")
+            .describe_instance_refreshes(AutoScalingGroupName=group, MaxRecords=1)
+        )
         for one in answer["InstanceRefreshes"][:1]:
             began = one["StartTime"].timestamp() if "StartTime" in one else float("inf")  # the refresh is still pending
             yield Refresh(one["Status"], one.get("PercentageComplete", 0), one.get("StatusReason", ""), began)
 
 
 def _activities(settings: Settings, group: str) -> Iterator[Activity]:
-    with asking("autoscaling:DescribeScalingActivities", group):
-        answer = clients(settings.aws).client("autoscaling").describe_scaling_activities(AutoScalingGroupName=group)
+    with translate_aws_errors("autoscaling:DescribeScalingActivities", group):
+        answer = (
+            get_shared_clients(settings.aws).get_client("autoscaling").describe_scaling_activities(AutoScalingGroupName=group)
+        )
         for one in answer["Activities"]:
             time = one.get("EndTime", one["StartTime"]).timestamp()
             yield Activity(one.get("Description", ""), one["StatusCode"], one.get("StatusMessage", "").rstrip(". "), time)

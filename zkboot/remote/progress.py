@@ -4,7 +4,7 @@ import time
 from collections.abc import Callable
 from math import inf
 
-from zkboot.aws.logs import LogGroup, StoredEvent
+from zkboot.aws.cloudwatch_logs import LogGroup, StoredLogEvent
 from zkboot.errors import UnknownFact
 from zkboot.remote.request import Request
 from zkboot.settings.keys import Settings
@@ -40,13 +40,13 @@ class Progress:
         if time.monotonic() < self._due:
             return
         try:
-            for event in self._group.read(self._since, None, self._stream or self._streams):
+            for event in self._group.read_events(self._since, None, self._stream or self._streams):
                 self._take(event)
             self._due = time.monotonic() + AGAIN
         except UnknownFact:
             self._due = inf
 
-    def _take(self, event: StoredEvent) -> None:
+    def _take(self, event: StoredLogEvent) -> None:
         if not self._stream and event.message.startswith(self._heading):
             self._stream = event.stream
         elif event.stream == self._stream and event.id not in self._seen:
@@ -54,4 +54,4 @@ class Progress:
             self._show(escape_unprintable(event.message))
         self._seen.add(event.id)
         if event.stream == self._stream:
-            self._since = event.time
+            self._since = event.timestamp_ms

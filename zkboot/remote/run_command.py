@@ -10,8 +10,16 @@ from contextlib import suppress
 from botocore.config import Config
 from botocore.exceptions import ClientError, ConnectionError, SSLError
 
-from zkboot.aws.credentials import Unusable
-from zkboot.aws.session import ATTEMPTS, Clients, asking, clients, code_of, is_passing, status_of
+from zkboot.aws.credentials import UnusableProfileError
+from zkboot.aws.session import (
+    MAX_ATTEMPTS,
+    ClientCache,
+    get_error_code,
+    get_http_status,
+    get_shared_clients,
+    is_transient,
+    translate_aws_errors,
+)
 from zkboot.errors import EXIT_DONE, EXIT_HALTED, EXIT_USAGE, UnknownFact, ZkbootError, remaining_work_on_signal
 from zkboot.remote import reasons
 from zkboot.remote.request import LIFE, UNREADABLE, Answer, Request
@@ -37,8 +45,8 @@ class NoWay(ZkbootError):
 
 def caller(settings: Settings) -> str:
     """Return the ARN of this machine's role or user for the member's log, or "" if STS fails. No command depends on the ARN."""
-    with suppress(UnknownFact), asking("sts:GetCallerIdentity", "your credentials"):
-        return str(Clients(settings.aws, more=BRIEFLY).client("sts").get_caller_identity()["Arn"])
+    with suppress(UnknownFact), translate_aws_errors("sts:GetCallerIdentity", "your credentials"):
+        return str(ClientCache(settings.aws, config_overrides=BRIEFLY).get_client("sts").get_caller_identity()["Arn"])
     return ""
 
 
@@ -87,22 +95,22 @@ class Agent:
         A retry is safe, because a member executes a request once, and gives each duplicate the result of the first copy.
         """
         document = f"zkboot-{self.settings.cluster}-{level}"
-        once = Clients(self.settings.aws, more=ONCE)
+        once = ClientCache(self.settings.aws, config_overrides=ONCE)
         asked = {"InstanceIds": [self.instance], "DocumentName": document, "Parameters": {"request": [request.encoded()]}}
         attempts = 0
         while True:
             attempts += 1
             try:
-                with asking("ssm:SendCommand", f"{document} and {self.instance}"):
-                    command = str(once.client("ssm").send_command(**asked, TimeoutSeconds=DELIVERY)["Command"]["CommandId"])
+                with translate_aws_errors("ssm:SendCommand", f"{document} and {self.instance}"):
+                    command = str(once.get_client("ssm").send_command(**asked, TimeoutSeconds=DELIVERY)["Command"]["CommandId"])
             except UnknownFact as error:
                 cause = error.__cause__
-                refused = isinstance(cause, ClientError) and status_of(cause) < 500
+                refused = isinstance(cause, ClientError) and get_http_status(cause) < 500
                 if not refused and not _never_left(cause):
                     self.taken += 1
-                if isinstance(cause, ClientError) and not is_passing(cause):
-                    raise self._no_way(code_of(cause), document) or error from cause
-                if error.is_permanent or attempts == ATTEMPTS:
+                if isinstance(cause, ClientError) and not is_transient(cause):
+                    raise self._no_way(get_error_code(cause), document) or error from cause
+                if error.is_permanent or attempts == MAX_ATTEMPTS:
                     raise
                 time.sleep(AGAIN * attempts)
             else:
@@ -124,8 +132,12 @@ class Agent:
 
         Raises UnknownFact, also while SSM does not know the command yet.
         """
-        with asking("ssm:GetCommandInvocation", command):
-            told = clients(self.settings.aws).client("ssm").get_command_invocation(CommandId=command, InstanceId=self.instance)
+        with translate_aws_errors("ssm:GetCommandInvocation", command):
+            told = (
+                get_shared_clients(self.settings.aws)
+                .get_client("ssm")
+                .get_command_invocation(CommandId=command, InstanceId=self.instance)
+            )
             errors = told.get("StandardErrorContent", "").partition(OF_THE_AGENT)[0]
             answer = Answer(told["ResponseCode"], told.get("StandardOutputContent", ""), errors)
             if told["Status"] in ("Success", "Failed") and answer.code >= 0:
@@ -138,7 +150,7 @@ def _never_left(cause: BaseException | None) -> bool:
 
     An SSLError does not count: botocore also reports a failure of TLS in the middle of the answer as a ConnectionError.
     """
-    return isinstance(cause, (Unusable, ConnectionError)) and not isinstance(cause, SSLError)
+    return isinstance(cause, (UnusableProfileError, ConnectionError)) and not isinstance(cause, SSLError)
 
 
 def _await(agent: Agent, command: str, looks: bool, request: Request, tell: Callable[[str], None]) -> Answer:

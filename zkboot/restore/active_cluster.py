@@ -17,7 +17,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
-from zkboot.aws import places
+from zkboot.aws import backup_locations
 from zkboot.backup import moved_marker
 from zkboot.backup.backup_location import BackupLocation
 from zkboot.backup.manifest import Manifest
@@ -27,7 +27,7 @@ from zkboot.backup.restore_source import RestoreSource, parse_restore_source
 from zkboot.backup.verify import LogCallback
 from zkboot.errors import AccessDenied, DamagedData, UnknownFact, ZkbootError
 from zkboot.model import ClusterRecord
-from zkboot.settings import forms
+from zkboot.settings import string_formats
 from zkboot.settings.keys import Settings
 from zkboot.stream import log_shipping, replay
 from zkboot.stream.buckets import BackupBuckets
@@ -72,9 +72,9 @@ def find_source_cluster(buckets: BackupBuckets, settings: Settings, record: Clus
 
 def _open_repository(buckets: BackupBuckets, settings: Settings, location: BackupLocation) -> BackupRepository:
     """Return the repository at a location. The cluster's own client of a bucket is preferred, because it has short timeouts."""
-    return next((repository for repository in buckets.repositories if repository.location == location), None) or places.read_only(
-        settings, location
-    )
+    return next(
+        (repository for repository in buckets.repositories if repository.location == location), None
+    ) or backup_locations.open_read_only_repository(settings, location)
 
 
 def mark_inactive_cluster(
@@ -156,7 +156,7 @@ def find_competitors(buckets: BackupBuckets, settings: Settings, record: Cluster
     competitors = {
         marker.successor_cluster_id: marker.last_common_zxid
         for marker in markers.values()
-        if forms.NAME.fits(marker.successor_cluster_id)
+        if string_formats.CLUSTER_NAME.matches(marker.successor_cluster_id)
     }
     with suppress(ZkbootError):  # the backup may have been pruned since, or its region is lost
         source = find_source_cluster(buckets, settings, record)

@@ -1,6 +1,6 @@
 """Finds backups that an earlier cluster has left in the buckets. No empty cluster is created over such backups."""
 
-from zkboot.aws import places
+from zkboot.aws import backup_locations
 from zkboot.backup.repository import BackupRepository
 from zkboot.errors import UnknownFact
 from zkboot.settings.keys import Settings
@@ -24,7 +24,7 @@ def describe_leftover_backups(buckets: BackupBuckets, settings: Settings) -> str
 def _describe_leftovers_in_bucket(repository: BackupRepository, settings: Settings, restore_flags: list[str]) -> str:
     if repository.store.list(repository.prefix).objects:
         description = f"backup data under {repository.location}"
-    elif places.has_versions(settings, repository.location):
+    elif backup_locations.has_object_versions(settings, repository.location):
         description = f"a deleted backup under {repository.location}"
         restore_flags = [*restore_flags, "--as-of TIME"]
     else:

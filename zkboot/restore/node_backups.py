@@ -7,7 +7,7 @@ from contextlib import suppress
 
 from zkboot import files
 from zkboot.actions.seeding import MAX_UNSEEN_GENERATIONS
-from zkboot.aws import places
+from zkboot.aws import backup_locations
 from zkboot.backup import catalogue, moved_marker, progress
 from zkboot.backup.repository import BackupRepository
 from zkboot.backup.restore_source import RestoreSource, parse_restore_source
@@ -150,7 +150,7 @@ class NodeBackups:
 
     def _open_source_repository(self, source: RestoreSource) -> BackupRepository:
         if source.location:
-            return places.read_only(self._settings, source.location)
+            return backup_locations.open_read_only_repository(self._settings, source.location)
         return BackupRepository(self._primary.store, self._primary.location._replace(prefix=source.prefix))
 
     # A shutdown

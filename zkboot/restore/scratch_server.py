@@ -93,7 +93,7 @@ class ScratchServer:
             files.write_atomically(dynamic_config.zoo_cfg_path(self._settings.node.conf_dir), cfg)
             size = sum(entry.stat().st_size for entry in os.scandir(f"{self.data_dir}/version-2"))
         self._service.start()
-        deadline = began + self._settings.timing.start_limit + size / sizing.SLOWEST_TRANSFER
+        deadline = began + self._settings.timing.start_limit + size / sizing.MIN_SYNC_BYTES_PER_SECOND
         endpoint = LOOPBACK, self.port
         while time.monotonic() < deadline:
             peer = four_letter_words.query_server_stats([endpoint], self._settings.timing.ask_timeout)[endpoint]
@@ -132,7 +132,7 @@ def provision_scratch_server(
 
     The server is removed when the context ends. Raises InsufficientResources if memory or disk space are short now.
     """
-    heap_bytes = compute_heap_for_backup(settings, manifest, sizing.memory_of_machine(), stream_size.created_bytes)
+    heap_bytes = compute_heap_for_backup(settings, manifest, sizing.read_total_memory_bytes(), stream_size.created_bytes)
     with clean_up_before_and_after(ScratchServer(settings, heap_bytes)) as server:
         require_memory_and_disk(settings, manifest, heap_bytes, stream_size.total_bytes)
         yield server
@@ -162,15 +162,15 @@ def compute_heap_for_backup(settings: Settings, manifest: Manifest, memory_bytes
 
 def compute_heap_for_files(settings: Settings, size: int, paths: Iterable[str], memory_bytes: int) -> int:
     """Return the heap in bytes for data files with these paths, of `size` bytes together. See `compute_heap_for_backup`."""
-    max_heap = sizing.bytes_of(settings.zookeeper.heap or sizing.heap(memory_bytes))
+    max_heap = sizing.parse_jvm_size(settings.zookeeper.heap or sizing.compute_heap_size(memory_bytes))
     is_compressed = any(path.endswith((".gz", ".snappy")) for path in paths)
-    return max_heap if is_compressed else min(max(HEAP_BYTES_PER_FILE_BYTE * size, sizing.SMALLEST_HEAP), max_heap)
+    return max_heap if is_compressed else min(max(HEAP_BYTES_PER_FILE_BYTE * size, sizing.MIN_HEAP_BYTES), max_heap)
 
 
 def require_memory_and_disk(settings: Settings, manifest: Manifest, heap_bytes: int, stream_bytes: int = 0) -> None:
     """Raise InsufficientResources if memory or disk space are too short for the drill."""
     with files.os_errors_as_unknown_fact():
-        available = sizing.available_memory()
+        available = sizing.read_available_memory_bytes()
         free = shutil.disk_usage(settings.node.state_dir).free
     if available < heap_bytes + JVM_OVERHEAD_BYTES:
         raise InsufficientResources(

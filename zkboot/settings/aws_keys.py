@@ -13,13 +13,13 @@ from typing import Any, NamedTuple
 
 from zkboot import files
 
-ACCESS = "backup.aws_access_key"
-SECRET = "backup.aws_secret_key"
-NAMES = (ACCESS, SECRET)
-PROFILE = "keys-of-the-settings"
-NAMED = "backup.profile"
-READ_BY_OTHERS = 0o077
-FILE = """\
+ACCESS_KEY_SETTING = "backup.aws_access_key"
+SECRET_KEY_SETTING = "backup.aws_secret_key"
+KEY_SETTINGS = (ACCESS_KEY_SETTING, SECRET_KEY_SETTING)
+GENERATED_PROFILE_NAME = "keys-of-the-settings"
+PROFILE_SETTING = "backup.profile"
+GROUP_AND_OTHER_MODE_BITS = 0o077
+CREDENTIALS_FILE_TEMPLATE = """\
 # Written by zkboot from backup.aws_access_key and backup.aws_secret_key of its settings; removed when they are.
 [{profile}]
 aws_access_key_id = {access}
@@ -27,7 +27,7 @@ aws_secret_access_key = {secret}
 """
 
 
-class Keys(NamedTuple):
+class AccessKeyPair(NamedTuple):
     access: str
     secret: str
 
@@ -35,58 +35,66 @@ class Keys(NamedTuple):
         return "Keys(...)"
 
 
-def take(given: dict[str, Any], overrides: Mapping[str, Any]) -> tuple[Keys | None, dict[str, str]]:
+def extract_access_keys(file_values: dict[str, Any], overrides: Mapping[str, Any]) -> tuple[AccessKeyPair | None, dict[str, str]]:
     """Remove the access keys from `file_values` (values by dotted key), and put the generated profile's name in their place.
 
     Returns the access keys, and the problems by setting. No problem quotes a value. `overrides` come from the command line, where
     access keys are not allowed.
     """
-    typed = {
+    command_line_problems = {
         name: "everyone on this machine can see a command line: write the key into the settings file"
-        for name in NAMES
+        for name in KEY_SETTINGS
         if name in overrides
     }
-    found = {name: given.pop(name) for name in NAMES if name in given}
-    if not found:
-        return None, typed
-    wrong = {name: "must be one word, in quotes" for name, value in found.items() if not _is_word(value)}
-    wrong |= {name: "is missing: an access key and its secret key go together" for name in NAMES if name not in found}
-    if given.get(NAMED) or overrides.get(NAMED):
-        wrong |= {NAMED: f"names other credentials than {ACCESS} and its secret key: remove one of the two"}
-    given[NAMED] = PROFILE
-    problems = wrong | typed
+    key_values = {name: file_values.pop(name) for name in KEY_SETTINGS if name in file_values}
+    if not key_values:
+        return None, command_line_problems
+    file_problems = {name: "must be one word, in quotes" for name, value in key_values.items() if not _is_single_word(value)}
+    file_problems |= {
+        name: "is missing: an access key and its secret key go together" for name in KEY_SETTINGS if name not in key_values
+    }
+    if file_values.get(PROFILE_SETTING) or overrides.get(PROFILE_SETTING):
+        file_problems |= {
+            PROFILE_SETTING: f"names other credentials than {ACCESS_KEY_SETTING} and its secret key: remove one of the two"
+        }
+    file_values[PROFILE_SETTING] = GENERATED_PROFILE_NAME
+    problems = file_problems | command_line_problems
     if problems:
         return None, problems
-    return Keys(found[ACCESS], found[SECRET]), problems
+    return AccessKeyPair(key_values[ACCESS_KEY_SETTING], key_values[SECRET_KEY_SETTING]), problems
 
 
-def keep(state_dir: str, keys: Keys) -> None:
+def write_credentials_file(state_dir: str, keys: AccessKeyPair) -> None:
     """Write the access keys as a profile into the credentials file in `state_dir`. Raises OSError."""
-    text = FILE.format(profile=PROFILE, **keys._asdict())
+    text = CREDENTIALS_FILE_TEMPLATE.format(profile=GENERATED_PROFILE_NAME, **keys._asdict())
     files.make_folder(state_dir)
-    if files.read_text(path(state_dir)) != text:
-        files.write_atomically(path(state_dir), text)
+    if files.read_text(build_credentials_path(state_dir)) != text:
+        files.write_atomically(build_credentials_path(state_dir), text)
 
 
-def forget(state_dir: str) -> None:
+def delete_credentials_file(state_dir: str) -> None:
     """Delete the credentials file, once the settings have no access keys. The file stays if this user may not delete it."""
     with suppress(OSError):
-        files.remove_if_exists(path(state_dir))
+        files.remove_if_exists(build_credentials_path(state_dir))
 
 
-def path(state_dir: str) -> str:
+def build_credentials_path(state_dir: str) -> str:
     return f"{state_dir}/credentials"
 
 
-def warning(origin: str, state_dir: str) -> str:
+def format_access_key_warning(settings_file: str, state_dir: str) -> str:
     """Return the warning that the settings file has access keys, with better alternatives."""
-    open_to = f"; other users can read {origin}: run chmod 600 {origin}" if os.stat(origin).st_mode & READ_BY_OTHERS else ""
+    permission_warning = (
+        f"; other users can read {settings_file}: run chmod 600 {settings_file}"
+        if os.stat(settings_file).st_mode & GROUP_AND_OTHER_MODE_BITS
+        else ""
+    )
     return (
-        f"warning: {origin} has AWS access keys ({ACCESS}). zkboot keeps them as profile {PROFILE} in {path(state_dir)}, and uses"
+        f"warning: {settings_file} has AWS access keys ({ACCESS_KEY_SETTING}). zkboot keeps them as profile {GENERATED_PROFILE_NAME} in {build_credentials_path(state_dir)}, and uses"
         f" them only for backups. Better: allow the instance role to use the bucket and remove the keys, or move them into a"
-        f" profile in /etc/zkboot/credentials and name it in {NAMED}{open_to}"
+        f" profile in /etc/zkboot/credentials and name it in {PROFILE_SETTING}{permission_warning}"
     )
 
 
-def _is_word(value: object) -> bool:
+def _is_single_word(value: object) -> bool:
     return isinstance(value, str) and value.isprintable() and bool(value) and " " not in value

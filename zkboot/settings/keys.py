@@ -10,32 +10,32 @@ from collections.abc import Iterator, Mapping
 from typing import Annotated, Any, NamedTuple
 
 from zkboot.model import MAX_SERVER_ID, Limits, Ports
-from zkboot.settings.forms import (
-    BUCKET,
-    FLAG,
-    HOST,
-    LINE,
-    METADATA,
-    MODE,
-    NAME,
-    NO_BUCKET,
-    NO_DOMAIN,
-    NO_HEAP,
-    NO_PATH,
-    NO_PREFIX,
-    NO_PROXY,
-    NO_URL,
-    NO_WORD,
-    PATH,
-    SERVICE,
-    SSE,
-    SWITCH,
-    TLS,
-    WORD,
-    Form,
+from zkboot.settings.string_formats import (
+    ABSOLUTE_PATH,
+    BACKUP_MODE,
+    BUCKET_NAME,
+    CLUSTER_NAME,
+    HOST_NAME_OR_IP,
+    JVM_FLAG,
+    METADATA_ENDPOINT,
+    ON_OR_OFF,
+    OPTIONAL_BUCKET,
+    OPTIONAL_DOMAIN,
+    OPTIONAL_HEAP_SIZE,
+    OPTIONAL_PATH,
+    OPTIONAL_PREFIX,
+    OPTIONAL_PROXY,
+    OPTIONAL_URL,
+    OPTIONAL_WORD,
+    SERVICE_MANAGER,
+    SINGLE_LINE,
+    SINGLE_WORD,
+    SSE_ALGORITHM,
+    TLS_MODE,
+    StringFormat,
 )
 
-Passed = str | int | bool
+PropertyValue = str | int | bool
 
 
 class Rule(NamedTuple):
@@ -47,39 +47,42 @@ class Rule(NamedTuple):
     help: str
     low: float = 0
     high: float = float("inf")
-    form: Form | None = None
+    form: StringFormat | None = None
     least: float = 0
 
 
 class Aws(NamedTuple):
-    bucket: Annotated[str, Rule("the S3 bucket of records, reports and backups", form=BUCKET)]
-    region: Annotated[str, Rule('the region; "" asks the instance metadata', form=NO_WORD)] = ""
-    group: Annotated[str, Rule('the Auto Scaling group; "" asks the instance\'s tags, then the group API', form=LINE)] = ""
-    endpoint_url: Annotated[str, Rule('another address for every AWS service; "" is AWS\'s own', form=NO_URL)] = ""
-    metadata_endpoint: Annotated[str, Rule("the instance metadata service", form=METADATA)] = "http://169.254.169.254"
-    log_group: Annotated[str, Rule('the CloudWatch log group; "" is none', form=NO_WORD)] = ""
-    launch_hook: Annotated[str, Rule("the launch hook, completed when the node serves", form=WORD)] = "zkboot-launch"
-    termination_hook: Annotated[str, Rule("the termination hook, completed when the node has left", form=WORD)] = (
+    bucket: Annotated[str, Rule("the S3 bucket of records, reports and backups", form=BUCKET_NAME)]
+    region: Annotated[str, Rule('the region; "" asks the instance metadata', form=OPTIONAL_WORD)] = ""
+    group: Annotated[str, Rule('the Auto Scaling group; "" asks the instance\'s tags, then the group API', form=SINGLE_LINE)] = ""
+    endpoint_url: Annotated[str, Rule('another address for every AWS service; "" is AWS\'s own', form=OPTIONAL_URL)] = ""
+    metadata_endpoint: Annotated[str, Rule("the instance metadata service", form=METADATA_ENDPOINT)] = "http://169.254.169.254"
+    log_group: Annotated[str, Rule('the CloudWatch log group; "" is none', form=OPTIONAL_WORD)] = ""
+    launch_hook: Annotated[str, Rule("the launch hook, completed when the node serves", form=SINGLE_WORD)] = "zkboot-launch"
+    termination_hook: Annotated[str, Rule("the termination hook, completed when the node has left", form=SINGLE_WORD)] = (
         "zkboot-terminate"
     )
-    secret: Annotated[str, Rule('SSM parameter of the super password; "" is /zkboot/<cluster>/super', form=NO_WORD)] = ""
-    witness: Annotated[str, Rule('SSM parameter of the cluster id; "" is /zkboot/<cluster>/cluster-id', form=NO_WORD)] = ""
-    proxy: Annotated[str, Rule('an HTTP proxy for every call to AWS; "" is none', form=NO_PROXY)] = ""
+    secret: Annotated[str, Rule('SSM parameter of the super password; "" is /zkboot/<cluster>/super', form=OPTIONAL_WORD)] = ""
+    witness: Annotated[str, Rule('SSM parameter of the cluster id; "" is /zkboot/<cluster>/cluster-id', form=OPTIONAL_WORD)] = ""
+    proxy: Annotated[str, Rule('an HTTP proxy for every call to AWS; "" is none', form=OPTIONAL_PROXY)] = ""
 
 
 class Node(NamedTuple):
-    conf_dir: Annotated[str, Rule("the folder of zoo.cfg, which ZooKeeper rewrites", form=PATH)] = "/etc/zookeeper"
-    data_dir: Annotated[str, Rule("ZooKeeper's dataDir", form=PATH)] = "/var/lib/zookeeper/data"
-    data_log_dir: Annotated[str, Rule('ZooKeeper\'s dataLogDir; "" is data_dir', form=NO_PATH)] = ""
-    state_dir: Annotated[str, Rule("zkboot's own small files, on the root disk", form=PATH)] = "/var/lib/zkboot"
-    volume: Annotated[str, Rule('the mount point above data_dir, marked by a file .zkboot-volume; "" is none', form=NO_PATH)] = ""
-    log_volume: Annotated[
-        str, Rule('the mount point above data_log_dir of a second volume, marked by the same file; "" is none', form=NO_PATH)
+    conf_dir: Annotated[str, Rule("the folder of zoo.cfg, which ZooKeeper rewrites", form=ABSOLUTE_PATH)] = "/etc/zookeeper"
+    data_dir: Annotated[str, Rule("ZooKeeper's dataDir", form=ABSOLUTE_PATH)] = "/var/lib/zookeeper/data"
+    data_log_dir: Annotated[str, Rule('ZooKeeper\'s dataLogDir; "" is data_dir', form=OPTIONAL_PATH)] = ""
+    state_dir: Annotated[str, Rule("zkboot's own small files, on the root disk", form=ABSOLUTE_PATH)] = "/var/lib/zkboot"
+    volume: Annotated[
+        str, Rule('the mount point above data_dir, marked by a file .zkboot-volume; "" is none', form=OPTIONAL_PATH)
     ] = ""
-    service: Annotated[str, Rule("systemd, or process: zkboot runs the server itself", form=SERVICE)] = "systemd"
-    zookeeper_home: Annotated[str, Rule("ZooKeeper's distribution", form=PATH)] = "/opt/zookeeper"
-    java: Annotated[str, Rule("the java command", form=WORD)] = "java"
-    run_dir: Annotated[str, Rule("files that do not survive a reboot", form=PATH)] = "/run/zkboot"
+    log_volume: Annotated[
+        str,
+        Rule('the mount point above data_log_dir of a second volume, marked by the same file; "" is none', form=OPTIONAL_PATH),
+    ] = ""
+    service: Annotated[str, Rule("systemd, or process: zkboot runs the server itself", form=SERVICE_MANAGER)] = "systemd"
+    zookeeper_home: Annotated[str, Rule("ZooKeeper's distribution", form=ABSOLUTE_PATH)] = "/opt/zookeeper"
+    java: Annotated[str, Rule("the java command", form=SINGLE_WORD)] = "java"
+    run_dir: Annotated[str, Rule("files that do not survive a reboot", form=ABSOLUTE_PATH)] = "/run/zkboot"
 
     @property
     def log_dir(self) -> str:
@@ -128,9 +131,9 @@ class Zookeeper(NamedTuple):
     jute_maxbuffer: Annotated[int, Rule("jute.maxbuffer, in bytes", low=1024, high=2**31 - 1)] = 1_048_575
     min_session_timeout: Annotated[int, Rule("minSessionTimeout, in milliseconds; 0 is two ticks")] = 0
     max_session_timeout: Annotated[int, Rule("maxSessionTimeout, in milliseconds; 0 is twenty ticks")] = 0
-    heap: Annotated[str, Rule("the server's heap; \"\" is computed from the machine's memory", form=NO_HEAP)] = ""
-    jvm_flags: Annotated[tuple[str, ...], Rule("more options of the JVM", form=FLAG)] = ()
-    shared_archive: Annotated[str, Rule('a class-data archive (.jsa) for a faster start; "" is none', form=NO_PATH)] = (
+    heap: Annotated[str, Rule("the server's heap; \"\" is computed from the machine's memory", form=OPTIONAL_HEAP_SIZE)] = ""
+    jvm_flags: Annotated[tuple[str, ...], Rule("more options of the JVM", form=JVM_FLAG)] = ()
+    shared_archive: Annotated[str, Rule('a class-data archive (.jsa) for a faster start; "" is none', form=OPTIONAL_PATH)] = (
         "/opt/zookeeper/zookeeper.jsa"
     )
     tls: Annotated[
@@ -138,19 +141,19 @@ class Zookeeper(NamedTuple):
         Rule(
             "off: plain text; on: TLS between members, and optional for clients; required: each client needs a certificate"
             ' (mTLS), or a login if sasl is on; "": an existing ensemble keeps its mode, and a new one gets on',
-            form=TLS,
+            form=TLS_MODE,
         ),
     ] = ""
     tls_names: Annotated[
-        tuple[str, ...], Rule("more DNS names that clients call this node by, for its certificate", form=HOST)
+        tuple[str, ...], Rule("more DNS names that clients call this node by, for its certificate", form=HOST_NAME_OR_IP)
     ] = ()
-    extra: Annotated[Mapping[str, Passed], Rule("other keys of zoo.cfg, written there unchanged")] = {}
+    extra: Annotated[Mapping[str, PropertyValue], Rule("other keys of zoo.cfg, written there unchanged")] = {}
     sasl: Annotated[
         str,
         Rule(
             "on: clients can log in by SASL, with the passwords in the SSM parameter /zkboot/<cluster>/sasl;"
             ' with tls = "required", they then need a certificate or such a login',
-            form=SWITCH,
+            form=ON_OR_OFF,
         ),
     ] = "off"
 
@@ -158,12 +161,14 @@ class Zookeeper(NamedTuple):
 class Backup(NamedTuple):
     # The timer runs every 15 minutes, so shorter intervals than these make no sense.
     interval: Annotated[float, Rule("the time between two backups; 0 turns them off", least=3600)] = 86_400
-    prefix: Annotated[str, Rule('what the keys of backups begin with; "" is backups/<cluster>/', form=NO_PREFIX)] = ""
-    bucket: Annotated[str, Rule('the bucket of backups; "" is aws.bucket', form=NO_BUCKET)] = ""
-    endpoint: Annotated[str, Rule('another address of S3 for backups alone; "" is aws.endpoint_url', form=NO_URL)] = ""
-    profile: Annotated[str, Rule('a profile of /etc/zkboot/credentials, for backups; "" is the instance role', form=NO_WORD)] = ""
+    prefix: Annotated[str, Rule('what the keys of backups begin with; "" is backups/<cluster>/', form=OPTIONAL_PREFIX)] = ""
+    bucket: Annotated[str, Rule('the bucket of backups; "" is aws.bucket', form=OPTIONAL_BUCKET)] = ""
+    endpoint: Annotated[str, Rule('another address of S3 for backups alone; "" is aws.endpoint_url', form=OPTIONAL_URL)] = ""
+    profile: Annotated[
+        str, Rule('a profile of /etc/zkboot/credentials, for backups; "" is the instance role', form=OPTIONAL_WORD)
+    ] = ""
     mode: Annotated[
-        str, Rule("hot: the server keeps running; cold: the server of one node is stopped during the backup", form=MODE)
+        str, Rule("hot: the server keeps running; cold: the server of one node is stopped during the backup", form=BACKUP_MODE)
     ] = "hot"
     keep_count: Annotated[
         int, Rule("how many of the newest backups are kept; if all keep_ settings are 0, zkboot deletes none")
@@ -174,7 +179,7 @@ class Backup(NamedTuple):
     keep_monthly: Annotated[int, Rule("the last backup of a month is kept for this many months")] = 0
     stream: Annotated[
         str,
-        Rule("on: each voter sends its transactions to the bucket every few seconds, for point-in-time recovery", form=SWITCH),
+        Rule("on: each voter sends its transactions to the bucket every few seconds, for point-in-time recovery", form=ON_OR_OFF),
     ] = "on"
     stream_days: Annotated[
         float, Rule("these transactions are kept for this many days, and always those since the newest verified backup")
@@ -182,13 +187,15 @@ class Backup(NamedTuple):
     drill_interval: Annotated[
         float, Rule("the time between two test restores (drills) of the newest backup; 0 turns them off", least=3600)
     ] = 604_800
-    copy_bucket: Annotated[str, Rule('a second bucket that each backup is copied to; "" is none', form=NO_BUCKET)] = ""
-    copy_region: Annotated[str, Rule('its region; "" is aws.region', form=NO_WORD)] = ""
-    copy_endpoint: Annotated[str, Rule('its address; "" is aws.endpoint_url', form=NO_URL)] = ""
-    copy_profile: Annotated[str, Rule('a profile of /etc/zkboot/credentials for it; "" is the instance role', form=NO_WORD)] = ""
-    copy_kms_key: Annotated[str, Rule("the KMS key for the copies, in their region", form=NO_WORD)] = ""
-    sse: Annotated[str, Rule('server-side encryption: AES256 or aws:kms; "" is the bucket\'s own', form=SSE)] = ""
-    kms_key: Annotated[str, Rule('the key of aws:kms, which the role may use; "" is the account\'s own', form=NO_WORD)] = ""
+    copy_bucket: Annotated[str, Rule('a second bucket that each backup is copied to; "" is none', form=OPTIONAL_BUCKET)] = ""
+    copy_region: Annotated[str, Rule('its region; "" is aws.region', form=OPTIONAL_WORD)] = ""
+    copy_endpoint: Annotated[str, Rule('its address; "" is aws.endpoint_url', form=OPTIONAL_URL)] = ""
+    copy_profile: Annotated[
+        str, Rule('a profile of /etc/zkboot/credentials for it; "" is the instance role', form=OPTIONAL_WORD)
+    ] = ""
+    copy_kms_key: Annotated[str, Rule("the KMS key for the copies, in their region", form=OPTIONAL_WORD)] = ""
+    sse: Annotated[str, Rule('server-side encryption: AES256 or aws:kms; "" is the bucket\'s own', form=SSE_ALGORITHM)] = ""
+    kms_key: Annotated[str, Rule('the key of aws:kms, which the role may use; "" is the account\'s own', form=OPTIONAL_WORD)] = ""
 
 
 class Timing(NamedTuple):
@@ -223,10 +230,14 @@ class Timing(NamedTuple):
 
 
 class Dns(NamedTuple):
-    zone_id: Annotated[str, Rule('the hosted zone of Route 53 for the DNS records of the members; "" is none', form=NO_WORD)] = ""
+    zone_id: Annotated[
+        str, Rule('the hosted zone of Route 53 for the DNS records of the members; "" is none', form=OPTIONAL_WORD)
+    ] = ""
     name: Annotated[
         str,
-        Rule("the DNS name of all members that serve, such as zk.a.internal; server 1 is zk-1.a.internal too", form=NO_DOMAIN),
+        Rule(
+            "the DNS name of all members that serve, such as zk.a.internal; server 1 is zk-1.a.internal too", form=OPTIONAL_DOMAIN
+        ),
     ] = ""
 
 
@@ -236,7 +247,7 @@ class Settings(NamedTuple):
     An empty `data_log_dir`, `secret`, `witness`, `backup.prefix` or `backup.bucket` is already replaced by its default.
     """
 
-    cluster: Annotated[str, Rule("the ensemble's name", form=NAME)]
+    cluster: Annotated[str, Rule("the ensemble's name", form=CLUSTER_NAME)]
     aws: Aws
     node: Node = Node()
     ensemble: Ensemble = Ensemble()
@@ -247,16 +258,16 @@ class Settings(NamedTuple):
     any_age: bool = False  # not a setting: `loading` makes it True if the operator has not set ensemble.auto_restore
 
     @property
-    def staleness(self) -> float:
+    def max_stale_role_seconds(self) -> float:
         """The time for which a server can report an outdated role (measured: up to syncLimit + 2 ticks)."""
         return (self.zookeeper.sync_limit + 2) * self.zookeeper.tick_time / 1000
 
-    def limits(self) -> Limits:
+    def build_policy_limits(self) -> Limits:
         """Return the limits that the decision table uses."""
         return Limits(
             max_voters=self.ensemble.max_voters,
             id_offset=self.ensemble.id_offset,
-            staleness=self.staleness,
+            staleness=self.max_stale_role_seconds,
             start=self.timing.start_limit,
             consistency=self.timing.consistency,
             auto_restore=self.ensemble.auto_restore,
@@ -293,20 +304,23 @@ SECTIONS: Mapping[str, type] = {
     "backup": Backup,
     "dns": Dns,
 }
-EXTRA = "zookeeper.extra"
-FLAGS = "zookeeper.jvm_flags"
+EXTRA_PROPERTIES_KEY = "zookeeper.extra"
+JVM_FLAGS_KEY = "zookeeper.jvm_flags"
 
 
-def _rows() -> Iterator[Key]:
+def _collect_key_definitions() -> Iterator[Key]:
     cluster: Any = Settings.__annotations__["cluster"]
     yield Key("cluster", str, None, cluster.__metadata__[0])
-    for section, fields in SECTIONS.items():
-        defaults: Mapping[str, Any] = fields._field_defaults  # type: ignore[attr-defined]
-        for field, annotated in fields.__annotations__.items():
-            written = annotated.__origin__
+    for section, section_class in SECTIONS.items():
+        defaults: Mapping[str, Any] = section_class._field_defaults  # type: ignore[attr-defined]
+        for field, annotated in section_class.__annotations__.items():
+            declared_type = annotated.__origin__
             yield Key(
-                f"{section}.{field}", getattr(written, "__origin__", written), defaults.get(field), annotated.__metadata__[0]
+                f"{section}.{field}",
+                getattr(declared_type, "__origin__", declared_type),
+                defaults.get(field),
+                annotated.__metadata__[0],
             )
 
 
-KEYS: Mapping[str, Key] = {key.name: key for key in _rows()}
+KEYS: Mapping[str, Key] = {key.name: key for key in _collect_key_definitions()}

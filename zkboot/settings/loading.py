@@ -9,17 +9,25 @@ from collections.abc import Callable, Container, Mapping
 from typing import Any, NamedTuple
 
 from zkboot.errors import SettingsError
-from zkboot.settings import aws_keys, secrets
-from zkboot.settings import problems as known_problems
-from zkboot.settings.contradictions import between
-from zkboot.settings.keys import EXTRA, KEYS, SECTIONS, Settings, Zookeeper
+from zkboot.settings import aws_keys, redaction
+from zkboot.settings import validation as known_problems
+from zkboot.settings.contradictions import find_contradictions
+from zkboot.settings.keys import EXTRA_PROPERTIES_KEY, KEYS, SECTIONS, Settings, Zookeeper
 
-__all__ = ["DEFAULT_PATH", "Loaded", "Settings", "line_of", "load", "load_with_origins", "missing"]
+__all__ = [
+    "DEFAULT_SETTINGS_PATH",
+    "LoadedSettings",
+    "Settings",
+    "find_line_of_key",
+    "find_missing_required_keys",
+    "load_settings",
+    "load_settings_with_origins",
+]
 
-DEFAULT_PATH = "/etc/zkboot/zkboot.toml"
+DEFAULT_SETTINGS_PATH = "/etc/zkboot/zkboot.toml"
 
 
-class Loaded(NamedTuple):
+class LoadedSettings(NamedTuple):
     """The settings, with the origin of their values.
 
     `describe_origin` returns where a key's value comes from: `default`, `--set`, or a file and a line. `path` is the settings
@@ -27,83 +35,93 @@ class Loaded(NamedTuple):
     """
 
     settings: Settings
-    origin: Callable[[str], str]
-    file: str
-    keys: aws_keys.Keys | None
+    describe_origin: Callable[[str], str]
+    path: str
+    access_keys: aws_keys.AccessKeyPair | None
 
 
-def load(path: str | None = None, overrides: Mapping[str, str] | None = None) -> Settings:
+def load_settings(path: str | None = None, overrides: Mapping[str, str] | None = None) -> Settings:
     """Read the settings file. The values in `overrides` (dotted key -> value as text) replace those of the file.
 
     If `path` is None, the file is $ZKBOOT_CONFIG, or else /etc/zkboot/zkboot.toml. Only this default file may be missing.
     Raises SettingsError, which names every problem.
     """
-    return load_with_origins(path, overrides or {}).settings
+    return load_settings_with_origins(path, overrides or {}).settings
 
 
-def load_with_origins(path: str | None, overrides: Mapping[str, str]) -> Loaded:
+def load_settings_with_origins(path: str | None, overrides: Mapping[str, str]) -> LoadedSettings:
     """Read the settings as `load_settings` does, and also return the origin of each key."""
-    path, text = _read(path)
-    given = _flatten(_parse(path, text))
-    keys_of_aws, wrong_keys = aws_keys.take(given, overrides)
-    given.update((key, _from_text(key, value)) for key, value in overrides.items() if key not in aws_keys.NAMES)
-    extra = {key.removeprefix(EXTRA + "."): value for key, value in given.items() if key.startswith(EXTRA + ".")}
+    path, text = _read_settings_file(path)
+    given_values = _flatten_to_dotted_keys(_parse_toml(path, text))
+    access_keys, access_key_problems = aws_keys.extract_access_keys(given_values, overrides)
+    given_values.update(
+        (key, _parse_override_value(key, value)) for key, value in overrides.items() if key not in aws_keys.KEY_SETTINGS
+    )
+    extra = {
+        key.removeprefix(EXTRA_PROPERTIES_KEY + "."): value
+        for key, value in given_values.items()
+        if key.startswith(EXTRA_PROPERTIES_KEY + ".")
+    }
 
-    problems = dict(known_problems.of_keys(given, path)) | wrong_keys
-    settings = _build(given, extra, problems)
-    problems |= dict(known_problems.of_extra(extra, settings))
+    problems = dict(known_problems.find_key_problems(given_values, path)) | access_key_problems
+    settings = _build_settings(given_values, extra, problems)
+    problems |= dict(known_problems.find_extra_property_problems(extra, settings))
     contradictions = {
-        frozenset(keys): (next((key for key in keys if key in given), keys[0]), problem)
-        for keys, problem in between(settings)
+        frozenset(keys): (next((key for key in keys if key in given_values), keys[0]), problem)
+        for keys, problem in find_contradictions(settings)
         if not problems.keys() & set(keys)
     }
-    found = [*problems.items(), *contradictions.values()]
+    all_problems = [*problems.items(), *contradictions.values()]
 
-    def origin(key: str) -> str:
+    def describe_origin(key: str) -> str:
         if key in overrides:
             return "--set"
-        if key not in given and key not in aws_keys.NAMES:
-            return path if found else "default"
-        line = line_of(text, key)
+        if key not in given_values and key not in aws_keys.KEY_SETTINGS:
+            return path if all_problems else "default"
+        line = find_line_of_key(text, key)
         return f"{path}:{line}" if line else path
 
-    if found:
-        raise SettingsError(_complaint([f"{origin(key)}: {secrets.without(key)}: {problem}" for key, problem in found]))
-    return Loaded(_resolve(settings, given), origin, path, keys_of_aws)
+    if all_problems:
+        raise SettingsError(
+            _format_problems(
+                [f"{describe_origin(key)}: {redaction.redact_text(key)}: {problem}" for key, problem in all_problems]
+            )
+        )
+    return LoadedSettings(_apply_derived_defaults(settings, given_values), describe_origin, path, access_keys)
 
 
-def missing(path: str | None, overrides: Mapping[str, str]) -> tuple[str, ...]:
+def find_missing_required_keys(path: str | None, overrides: Mapping[str, str]) -> tuple[str, ...]:
     """Return the required keys that neither the file nor the overrides set. Raises `SettingsError` if the file is unreadable."""
-    given = _flatten(_parse(*_read(path)))
-    return tuple(name for name, key in KEYS.items() if key.default is None and name not in given and name not in overrides)
+    given_values = _flatten_to_dotted_keys(_parse_toml(*_read_settings_file(path)))
+    return tuple(name for name, key in KEYS.items() if key.default is None and name not in given_values and name not in overrides)
 
 
-def line_of(text: str, key: str) -> int:
+def find_line_of_key(text: str, key: str) -> int:
     """Return the number of the line in a TOML text that sets a dotted key or its table, or 0 if there is no such line."""
     table = ""
-    above = 0  # the line of an inline table that may contain the key
+    parent_line = 0  # the line of an inline table that may contain the key
     for number, line in enumerate(map(str.strip, text.splitlines()), 1):
         if line.startswith("["):
-            table = _bare(line.strip("[").partition("]")[0]) + "."
+            table = _strip_quotes_and_spaces(line.strip("[").partition("]")[0]) + "."
             if table == key + ".":
                 return number
         elif "=" in line and not line.startswith("#"):
-            name = table + _bare(line.partition("=")[0])
+            name = table + _strip_quotes_and_spaces(line.partition("=")[0])
             if name == key:
                 return number
             if key.startswith(name + "."):
-                above = number
-    return above
+                parent_line = number
+    return parent_line
 
 
-def _read(path: str | None) -> tuple[str, str]:
-    named = path or os.environ.get("ZKBOOT_CONFIG")
-    path = named or DEFAULT_PATH
+def _read_settings_file(path: str | None) -> tuple[str, str]:
+    explicit_path = path or os.environ.get("ZKBOOT_CONFIG")
+    path = explicit_path or DEFAULT_SETTINGS_PATH
     try:
         with open(path, encoding="utf-8") as file:
             return path, file.read().removeprefix("\ufeff")  # some editors begin a file with a byte order mark
     except FileNotFoundError:
-        if named:
+        if explicit_path:
             raise SettingsError(
                 f"{path}: this settings file does not exist", "set another one with --config or ZKBOOT_CONFIG"
             ) from None
@@ -114,14 +132,14 @@ def _read(path: str | None) -> tuple[str, str]:
         raise SettingsError(f"{path}: the file must be in UTF-8: byte {error.start}: {error.reason}") from error
 
 
-def _parse(path: str, text: str) -> dict[str, Any]:
+def _parse_toml(path: str, text: str) -> dict[str, Any]:
     try:
         return tomllib.loads(text)
     except tomllib.TOMLDecodeError as error:
         raise SettingsError(f"{path}: not valid TOML: {error}") from error
 
 
-def _flatten(table: Mapping[str, Any], prefix: str = "") -> dict[str, Any]:
+def _flatten_to_dotted_keys(table: Mapping[str, Any], prefix: str = "") -> dict[str, Any]:
     """Return the values of a TOML table by dotted key.
 
     An unknown section stays one value. The keys of zookeeper.extra may contain dots themselves.
@@ -129,14 +147,16 @@ def _flatten(table: Mapping[str, Any], prefix: str = "") -> dict[str, Any]:
     flat: dict[str, Any] = {}
     for name, value in table.items():
         key = prefix + name
-        if isinstance(value, dict) and (key in SECTIONS or key == EXTRA or key.startswith(EXTRA + ".")):
-            flat.update(_flatten(value, key + "."))
+        if isinstance(value, dict) and (
+            key in SECTIONS or key == EXTRA_PROPERTIES_KEY or key.startswith(EXTRA_PROPERTIES_KEY + ".")
+        ):
+            flat.update(_flatten_to_dotted_keys(value, key + "."))
         else:
             flat[key] = value
     return flat
 
 
-def _from_text(key: str, text: str) -> Any:
+def _parse_override_value(key: str, text: str) -> Any:
     """Return the value of an override. For a string setting, the value is the text itself. Any other text is parsed as TOML."""
     if key in KEYS and KEYS[key].type is str:
         return text
@@ -146,31 +166,31 @@ def _from_text(key: str, text: str) -> Any:
         return text
 
 
-def _build(given: Mapping[str, Any], extra: Mapping[str, Any], problems: Mapping[str, str]) -> Settings:
+def _build_settings(given_values: Mapping[str, Any], extra: Mapping[str, Any], problems: Mapping[str, str]) -> Settings:
     """Build the settings from the given values. An invalid or missing value is replaced by its default."""
-    parts: dict[str, dict[str, Any]] = {section: {} for section in SECTIONS}
+    values_by_section: dict[str, dict[str, Any]] = {section: {} for section in SECTIONS}
     for name, key in KEYS.items():
         section, _, field = name.rpartition(".")
-        if name == EXTRA:
+        if name == EXTRA_PROPERTIES_KEY:
             value: Any = extra
         elif name in problems:
             value = key.default
         else:
-            value = given.get(name, key.default)
+            value = given_values.get(name, key.default)
         if section:
-            parts[section][field] = tuple(value) if isinstance(value, list) else value
-    sections = {section: fields(**parts[section]) for section, fields in SECTIONS.items()}
-    return Settings(given.get("cluster", ""), any_age="ensemble.auto_restore" not in given, **sections)
+            values_by_section[section][field] = tuple(value) if isinstance(value, list) else value
+    sections = {section: section_class(**values_by_section[section]) for section, section_class in SECTIONS.items()}
+    return Settings(given_values.get("cluster", ""), any_age="ensemble.auto_restore" not in given_values, **sections)
 
 
-def _resolve(settings: Settings, given: Container[str]) -> Settings:
+def _apply_derived_defaults(settings: Settings, given_keys: Container[str]) -> Settings:
     """Fill in the defaults that depend on other settings."""
     timing = settings.timing
     zookeeper = settings.zookeeper
-    usual = Zookeeper()
+    defaults = Zookeeper()
     # An operator who has changed tickTime or syncLimit has chosen how long the members wait for each other.
-    own_patience = (zookeeper.tick_time, zookeeper.sync_limit) != (usual.tick_time, usual.sync_limit)
-    if own_patience and "timing.silence_limit" not in given:
+    has_custom_sync_timeout = (zookeeper.tick_time, zookeeper.sync_limit) != (defaults.tick_time, defaults.sync_limit)
+    if has_custom_sync_timeout and "timing.silence_limit" not in given_keys:
         timing = timing._replace(silence_limit=0)
     node = settings.node
     aws = settings.aws
@@ -184,11 +204,11 @@ def _resolve(settings: Settings, given: Container[str]) -> Settings:
     )
 
 
-def _complaint(problems: list[str]) -> str:
+def _format_problems(problems: list[str]) -> str:
     if len(problems) == 1:
         return problems[0]
     return "\n  ".join([f"the settings have {len(problems)} problems:", *problems])
 
 
-def _bare(name: str) -> str:
+def _strip_quotes_and_spaces(name: str) -> str:
     return name.replace('"', "").replace("'", "").replace(" ", "")

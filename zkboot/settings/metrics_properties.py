@@ -5,24 +5,24 @@ The settings are checked against these keys, also in the quick check of each min
 
 from collections.abc import Mapping
 
-PROVIDER = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider"
-HOST = "127.0.0.1"  # `zkboot.monitoring.prometheus` scrapes ZooKeeper here, and adds zkboot's own metrics
+PROMETHEUS_PROVIDER_CLASS = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider"
+PROVIDER_HOST = "127.0.0.1"  # `zkboot.monitoring.prometheus` scrapes ZooKeeper here, and adds zkboot's own metrics
 
 
-def own_port(port: int) -> int:
+def derive_provider_port(metrics_port: int) -> int:
     """Return the loopback port of ZooKeeper's own metrics page. zkboot serves the combined page at `metrics_port`."""
-    return port + 1
+    return metrics_port + 1
 
 
-def lines(port: int) -> Mapping[str, str]:
+def build_properties(metrics_port: int) -> Mapping[str, str]:
     """Return the zoo.cfg properties for the setting zookeeper.metrics_port. There are none if the port is 0."""
-    if not port:
+    if not metrics_port:
         return {}
     return {
-        "metricsProvider.className": PROVIDER,
-        "metricsProvider.httpHost": HOST,
-        "metricsProvider.httpPort": str(own_port(port)),
+        "metricsProvider.className": PROMETHEUS_PROVIDER_CLASS,
+        "metricsProvider.httpHost": PROVIDER_HOST,
+        "metricsProvider.httpPort": str(derive_provider_port(metrics_port)),
     }
 
 
-WRITTEN = frozenset(lines(1))
+MANAGED_PROPERTY_NAMES = frozenset(build_properties(1))

@@ -7,51 +7,53 @@ from collections.abc import Iterator
 
 from zkboot.settings.keys import Settings, Zookeeper
 
-SASL = "org.apache.zookeeper.server.auth.SASLAuthenticationProvider"
-JAAS = "java.security.auth.login.config"
-SECTION = "Server"  # the section of a JAAS file that ZooKeeper reads by default
+SASL_PROVIDER_CLASS = "org.apache.zookeeper.server.auth.SASLAuthenticationProvider"
+JAAS_CONFIG_PROPERTY = "java.security.auth.login.config"
+DEFAULT_JAAS_SECTION = "Server"  # the section of a JAAS file that ZooKeeper reads by default
 # With any other value of these properties, no user of zkboot's JAAS file can log in. terraform/settings.tf has the same table.
-NEEDED_FOR_PASSWORDS = {"fips-mode": "false", "sasl.serverconfig": SECTION}
+PROPERTIES_REQUIRED_FOR_PASSWORD_LOGIN = {"fips-mode": "false", "sasl.serverconfig": DEFAULT_JAAS_SECTION}
 
 
-def users_parameter(cluster: str) -> str:
+def build_users_parameter_name(cluster: str) -> str:
     """Return the name of the SSM parameter with the users and their passwords."""
     return f"/zkboot/{cluster}/sasl"
 
 
-def own_jaas_file(zookeeper: Zookeeper) -> str | None:
+def find_operator_jaas_path(zookeeper: Zookeeper) -> str | None:
     """Return the path of the JAAS file that the operator names in the JVM's options, or None if no option names a file."""
-    return next((flag.partition("=")[2] for flag in reversed(zookeeper.jvm_flags) if flag.startswith(f"-D{JAAS}=")), None)
+    return next(
+        (flag.partition("=")[2] for flag in reversed(zookeeper.jvm_flags) if flag.startswith(f"-D{JAAS_CONFIG_PROPERTY}=")), None
+    )
 
 
-def given_value(zookeeper: Zookeeper, name: str) -> str:
+def get_configured_property(zookeeper: Zookeeper, name: str) -> str:
     """Return the value that the operator has given to a ZooKeeper property, in `extra` or as a JVM flag, or "" if it is unset."""
     flags = dict(flag.partition("=")[::2] for flag in zookeeper.jvm_flags)
     return str(zookeeper.extra.get(name, flags.get(f"-Dzookeeper.{name}", "")))
 
 
-def jaas_file(settings: Settings) -> str:
+def get_managed_jaas_path(settings: Settings) -> str:
     """Return the path of the JAAS file that zkboot writes.
 
     Returns "" if SASL is off, or if the operator names a JAAS file in the JVM's options.
     """
-    own = own_jaas_file(settings.zookeeper) is not None
-    return f"{settings.node.conf_dir}/tls/jaas.conf" if settings.zookeeper.sasl == "on" and not own else ""
+    has_operator_file = find_operator_jaas_path(settings.zookeeper) is not None
+    return f"{settings.node.conf_dir}/tls/jaas.conf" if settings.zookeeper.sasl == "on" and not has_operator_file else ""
 
 
 def find_login_blockers(settings: Settings) -> Iterator[tuple[str, str]]:
     """Yield the setting and the problem for each property with which no user of the SSM parameter could log in."""
-    if not jaas_file(settings):
+    if not get_managed_jaas_path(settings):
         return
-    for name, needed in NEEDED_FOR_PASSWORDS.items():
-        configured = given_value(settings.zookeeper, name)
+    for name, needed in PROPERTIES_REQUIRED_FOR_PASSWORD_LOGIN.items():
+        configured = get_configured_property(settings.zookeeper, name)
         if configured and configured.lower() != needed.lower():
             key = f"zookeeper.extra.{name}" if name in settings.zookeeper.extra else "zookeeper.jvm_flags"
             yield key, f'with sasl = "on", no login with a password works unless {name} is {needed}: remove it'
 
 
-def lines(settings: Settings) -> dict[str, str]:
+def build_properties(settings: Settings) -> dict[str, str]:
     """Return the zoo.cfg properties for SASL. With zkboot's JAAS file they turn off FIPS mode, which refuses password logins."""
     if settings.zookeeper.sasl != "on":
         return {}
-    return {"authProvider.sasl": SASL} | ({"fips-mode": "false"} if jaas_file(settings) else {})
+    return {"authProvider.sasl": SASL_PROVIDER_CLASS} | ({"fips-mode": "false"} if get_managed_jaas_path(settings) else {})

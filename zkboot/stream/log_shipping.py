@@ -233,7 +233,7 @@ class LogShipper:
 def open_log_reader(settings: Settings) -> CommittedLogReader:
     log_folder = f"{settings.node.log_dir}/version-2"
     snapshot_folder = f"{settings.node.data_dir}/version-2"
-    return CommittedLogReader(log_folder, snapshot_folder, 0, sizing.longest_record(settings.zookeeper.jute_maxbuffer))
+    return CommittedLogReader(log_folder, snapshot_folder, 0, sizing.compute_max_record_bytes(settings.zookeeper.jute_maxbuffer))
 
 
 def seek_to_first_unsent(

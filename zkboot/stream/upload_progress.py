@@ -4,7 +4,7 @@ import json
 import threading
 
 from zkboot import files
-from zkboot.host.clock import NodeClock
+from zkboot.host.clock import SystemClock
 
 SCHEMA_VERSION = 1
 
@@ -16,7 +16,7 @@ def get_progress_folder(run_dir: str) -> str:
 
 def write_progress(run_dir: str, zxid: int = 0, uploaded_at: float | None = None) -> None:
     """Record that all committed transactions up to `zxid` were in the bucket at `uploaded_at`, or now. Raises OSError."""
-    document = {"schema": SCHEMA_VERSION, "sent": NodeClock().monotonic() if uploaded_at is None else uploaded_at, "zxid": zxid}
+    document = {"schema": SCHEMA_VERSION, "sent": SystemClock().monotonic() if uploaded_at is None else uploaded_at, "zxid": zxid}
     files.make_folder(get_progress_folder(run_dir))
     files.write_atomically(f"{get_progress_folder(run_dir)}/sent.json", json.dumps(document))
 
@@ -33,7 +33,7 @@ class UploadProgress:
     def record_upload(self, bucket_index: int, zxid: int) -> None:
         """Record that one bucket has all transactions up to `zxid`. Raises OSError."""
         with self._lock:
-            self._last_upload_by_bucket[bucket_index] = NodeClock().monotonic(), zxid
+            self._last_upload_by_bucket[bucket_index] = SystemClock().monotonic(), zxid
             if len(self._last_upload_by_bucket) == self._bucket_count:
                 times, zxids = zip(*self._last_upload_by_bucket.values(), strict=True)
                 write_progress(self._run_dir, min(zxids), min(times))
@@ -44,7 +44,7 @@ def read_seconds_since_upload(run_dir: str) -> float | None:
     text = files.read_text(f"{get_progress_folder(run_dir)}/sent.json")
     try:
         document = json.loads(text or "")
-        return max(NodeClock().monotonic() - float(document["sent"]), 0.0) if document["schema"] == SCHEMA_VERSION else None
+        return max(SystemClock().monotonic() - float(document["sent"]), 0.0) if document["schema"] == SCHEMA_VERSION else None
     except (ValueError, LookupError, TypeError):
         return None
 

@@ -15,40 +15,42 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.asymmetric.types import CertificatePublicKeyTypes
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-AUTHORITY_DAYS = 3650
-BACK = timedelta(hours=1)
+CA_VALIDITY_DAYS = 3650
+CLOCK_SKEW_ALLOWANCE = timedelta(hours=1)
 
 
-class Authority(NamedTuple):
+class CertificateAuthority(NamedTuple):
     """A CA with its private key and certificate. `purpose` is its common name, `members` or `clients`: whom the CA signs for."""
 
-    of: str
+    purpose: str
     cluster: str
     key: ec.EllipticCurvePrivateKey
     certificate: x509.Certificate
 
     @property
-    def begins(self) -> float:
+    def valid_from(self) -> float:
         return self.certificate.not_valid_before_utc.timestamp()
 
     @property
-    def ends(self) -> float:
+    def expires_at(self) -> float:
         return self.certificate.not_valid_after_utc.timestamp()
 
     @property
-    def pem(self) -> str:
+    def certificate_pem(self) -> str:
         """The certificate without the key, for a list of trusted CAs."""
-        return pem_of(self.certificate)
+        return certificate_to_pem(self.certificate)
 
 
-class Signed(NamedTuple):
+class IssuedCertificate(NamedTuple):
     """A newly issued certificate. `pem` has the private key, the certificate, and the certificate of the issuing CA."""
 
     pem: str
-    ends: float  # seconds since 1970
+    expires_at: float  # seconds since 1970
 
 
-def make(of: str, cluster: str, now: float, days: float = AUTHORITY_DAYS, below: int | None = 0) -> Authority:
+def create_ca(
+    purpose: str, cluster: str, now: float, days: float = CA_VALIDITY_DAYS, path_length: int | None = 0
+) -> CertificateAuthority:
     """Create a self-signed CA.
 
     `path_length` is the number of intermediate CAs that may stand between this CA and a certificate. None allows any number.
@@ -65,79 +67,85 @@ def make(of: str, cluster: str, now: float, days: float = AUTHORITY_DAYS, below:
         encipher_only=False,
         decipher_only=False,
     )
-    name = _name(of, cluster)
-    builder = _builder(name, name, key.public_key(), now, days)
-    builder = builder.add_extension(x509.BasicConstraints(ca=True, path_length=below), critical=True)
+    subject = _build_distinguished_name(purpose, cluster)
+    builder = _create_certificate_builder(subject, subject, key.public_key(), now, days)
+    builder = builder.add_extension(x509.BasicConstraints(ca=True, path_length=path_length), critical=True)
     builder = builder.add_extension(usage, critical=True)
     builder = builder.add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
-    return Authority(of, cluster, key, builder.sign(key, hashes.SHA256()))
+    return CertificateAuthority(purpose, cluster, key, builder.sign(key, hashes.SHA256()))
 
 
-def sign(authority: Authority, name: str, names: Iterable[str], now: float, days: float) -> Signed:
+def issue_certificate(
+    authority: CertificateAuthority, common_name: str, alternative_names: Iterable[str], now: float, days: float
+) -> IssuedCertificate:
     """Issue a certificate with a new key, which both a server and a client can use.
 
     `alternative_names` are the IP addresses and host names in the certificate. The certificate never expires later than its CA.
     """
     key = ec.generate_private_key(ec.SECP256R1())
-    days = min(days, (authority.ends - now) / 86_400)
-    builder = _builder(_name(name, authority.cluster), authority.certificate.subject, key.public_key(), now, days)
+    days = min(days, (authority.expires_at - now) / 86_400)
+    builder = _create_certificate_builder(
+        _build_distinguished_name(common_name, authority.cluster), authority.certificate.subject, key.public_key(), now, days
+    )
     builder = builder.add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
     usage = x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH])
     builder = builder.add_extension(usage, critical=False)
     issuer = x509.AuthorityKeyIdentifier.from_issuer_public_key(authority.key.public_key())
     builder = builder.add_extension(issuer, critical=False)
-    if known := [_general(one) for one in dict.fromkeys(names)]:
-        builder = builder.add_extension(x509.SubjectAlternativeName(known), critical=False)
+    if general_names := [_to_general_name(alternative_name) for alternative_name in dict.fromkeys(alternative_names)]:
+        builder = builder.add_extension(x509.SubjectAlternativeName(general_names), critical=False)
     certificate = builder.sign(authority.key, hashes.SHA256())
-    pem = pem_of_key(key) + pem_of(certificate) + authority.pem
-    return Signed(pem, certificate.not_valid_after_utc.timestamp())
+    pem = private_key_to_pem(key) + certificate_to_pem(certificate) + authority.certificate_pem
+    return IssuedCertificate(pem, certificate.not_valid_after_utc.timestamp())
 
 
-def cross_sign(
-    authority: Authority,
-    other: x509.Certificate,
+def cross_sign_ca(
+    authority: CertificateAuthority,
+    other_ca: x509.Certificate,
     extensions: Iterable[x509.Extension[x509.ExtensionType]],
     now: float,
     days: float,
 ) -> x509.Certificate:
     """Return a cross-certificate, in which `authority` signs the subject and the public key of `other_ca`."""
-    builder = _builder(other.subject, authority.certificate.subject, other.public_key(), now, days)
+    builder = _create_certificate_builder(other_ca.subject, authority.certificate.subject, other_ca.public_key(), now, days)
     for extension in extensions:
         builder = builder.add_extension(extension.value, extension.critical)
     issuer = x509.AuthorityKeyIdentifier.from_issuer_public_key(authority.key.public_key())
     return builder.add_extension(issuer, critical=False).sign(authority.key, hashes.SHA256())
 
 
-def pem_of(certificate: x509.Certificate) -> str:
+def certificate_to_pem(certificate: x509.Certificate) -> str:
     return certificate.public_bytes(serialization.Encoding.PEM).decode()
 
 
-def pem_of_key(key: ec.EllipticCurvePrivateKey) -> str:
+def private_key_to_pem(key: ec.EllipticCurvePrivateKey) -> str:
     """Return the key as PEM text in the format PKCS 8, which ZooKeeper can read."""
-    plain = serialization.NoEncryption()
-    return key.private_bytes(serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, plain).decode()
+    no_encryption = serialization.NoEncryption()
+    return key.private_bytes(serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, no_encryption).decode()
 
 
-def _builder(
+def _create_certificate_builder(
     subject: x509.Name, issuer: x509.Name, key: CertificatePublicKeyTypes, now: float, days: float
 ) -> x509.CertificateBuilder:
-    begins = datetime.fromtimestamp(int(now), UTC)
+    issued_at = datetime.fromtimestamp(int(now), UTC)
     return (
         x509.CertificateBuilder()
         .subject_name(subject)
         .issuer_name(issuer)
         .public_key(key)
         .serial_number(x509.random_serial_number())
-        .not_valid_before(begins - BACK)
-        .not_valid_after(begins + timedelta(days=days))
+        .not_valid_before(issued_at - CLOCK_SKEW_ALLOWANCE)
+        .not_valid_after(issued_at + timedelta(days=days))
     )
 
 
-def _name(common: str, cluster: str) -> x509.Name:
-    return x509.Name([x509.NameAttribute(NameOID.ORGANIZATION_NAME, cluster), x509.NameAttribute(NameOID.COMMON_NAME, common)])
+def _build_distinguished_name(common_name: str, cluster: str) -> x509.Name:
+    return x509.Name(
+        [x509.NameAttribute(NameOID.ORGANIZATION_NAME, cluster), x509.NameAttribute(NameOID.COMMON_NAME, common_name)]
+    )
 
 
-def _general(name: str) -> x509.GeneralName:
+def _to_general_name(name: str) -> x509.GeneralName:
     try:
         return x509.IPAddress(ipaddress.ip_address(name))
     except ValueError:

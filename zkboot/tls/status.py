@@ -4,9 +4,9 @@ from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
 from zkboot.model import TlsStage
-from zkboot.tls.levels import WANTED_LEVEL
+from zkboot.tls.tls_stages import STAGE_BY_TLS_SETTING
 
-SPEAKS = {
+STAGE_DESCRIPTIONS = {
     TlsStage.PLAIN: "plain text",
     TlsStage.ACCEPTS_TLS: "plain text (TLS is understood too)",
     TlsStage.USES_TLS: "TLS (plain text is understood too)",
@@ -14,12 +14,12 @@ SPEAKS = {
 }
 
 # A certificate is renewed this long before it expires, or slightly later if a cycle is late.
-RENEWED = 15
+RENEWAL_LEAD_DAYS = 15
 
 
-def is_late(days: float | None) -> bool:
+def is_renewal_overdue(days_left: float | None) -> bool:
     """Whether the renewal of the node's certificate, or of the CAs, is overdue when `days_left` days are left."""
-    return days is not None and days < RENEWED - 1
+    return days_left is not None and days_left < RENEWAL_LEAD_DAYS - 1
 
 
 class TlsStatus(NamedTuple):
@@ -29,33 +29,35 @@ class TlsStatus(NamedTuple):
     `certificate_days_left` is None if this node has no certificate.
     """
 
-    levels: Mapping[int, int]
-    wish: str
-    certificate_days: float | None
-    why_off: str = ""  # see `stage_selection.explain_why_tls_is_off`
+    stages: Mapping[int, int]
+    desired_mode: str
+    certificate_days_left: float | None
+    disabled_reason: str = ""  # see `stage_selection.explain_why_tls_is_off`
     auth_problem: str = ""  # see `auth_problems.find_auth_problem`
 
     @property
-    def refreshes(self) -> int:
+    def remaining_rolling_restarts(self) -> int:
         """The number of rolling restarts or replacements until all servers have the stage that the setting asks for."""
-        return max((abs(WANTED_LEVEL[self.wish] - level) for level in self.levels.values()), default=0)
+        return max((abs(STAGE_BY_TLS_SETTING[self.desired_mode] - stage) for stage in self.stages.values()), default=0)
 
-    def lines(self) -> Iterator[str]:
+    def format_lines(self) -> Iterator[str]:
         """Yield the lines of the status. No line is about TLS if the settings switch TLS off and no server uses it."""
         if self.auth_problem:
             yield f"WARNING: on this member, {self.auth_problem}"
-        if self.why_off:
-            yield self.why_off
-        if not any(self.levels.values()) and not self.refreshes:
+        if self.disabled_reason:
+            yield self.disabled_reason
+        if not any(self.stages.values()) and not self.remaining_rolling_restarts:
             return
-        for level in TlsStage:
-            if servers := [str(i) for i, found in sorted(self.levels.items()) if found == level]:
-                who = f"servers {', '.join(servers)} speak" if len(servers) > 1 else f"server {servers[0]} speaks"
-                yield f"TLS: to other members {who} {SPEAKS[level]}"
-        if self.refreshes:
-            more = f"{self.refreshes} more rolling restart{'s' if self.refreshes > 1 else ''}"
-            yield f'TLS: zookeeper.tls = "{self.wish}" needs {more}; the members do that once all have this setting'
-        if is_late(self.certificate_days):
-            yield f"TLS: a renewal is late, with {self.certificate_days:.0f} days left: `sudo zkboot recover` says why"
-        elif self.certificate_days is not None:
-            yield f"TLS: this node's certificate expires in {self.certificate_days:.0f} days"
+        for stage in TlsStage:
+            if servers := [str(server_id) for server_id, server_stage in sorted(self.stages.items()) if server_stage == stage]:
+                subject = f"servers {', '.join(servers)} speak" if len(servers) > 1 else f"server {servers[0]} speaks"
+                yield f"TLS: to other members {subject} {STAGE_DESCRIPTIONS[stage]}"
+        if self.remaining_rolling_restarts:
+            restarts = (
+                f"{self.remaining_rolling_restarts} more rolling restart{'s' if self.remaining_rolling_restarts > 1 else ''}"
+            )
+            yield f'TLS: zookeeper.tls = "{self.desired_mode}" needs {restarts}; the members do that once all have this setting'
+        if is_renewal_overdue(self.certificate_days_left):
+            yield f"TLS: a renewal is late, with {self.certificate_days_left:.0f} days left: `sudo zkboot recover` says why"
+        elif self.certificate_days_left is not None:
+            yield f"TLS: this node's certificate expires in {self.certificate_days_left:.0f} days"

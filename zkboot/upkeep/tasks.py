@@ -234,7 +234,7 @@ def run_scheduled_drill(world: World, primary: BackupRepository, settings: Setti
     The drill timer calls this on every node. Raises UnknownFact if it is unknown whether this node should run the drill, and the
     errors of the drill itself.
     """
-    scratch_server.ScratchServer(settings, sizing.SMALLEST_HEAP).remove()
+    scratch_server.ScratchServer(settings, sizing.MIN_HEAP_BYTES).remove()
     interval = settings.backup.drill_interval
     if not interval:
         log("no drill: backup.drill_interval is 0, which switches scheduled drills off")

@@ -44,7 +44,7 @@ class NodeDisk:
         self._conf_dir = node.conf_dir
         self._state_dir = node.state_dir
         self._initialize_file = f"{self._log_dir}/initialize"  # ZooKeeper looks in dataLogDir, contrary to its documentation
-        max_record_bytes = sizing.longest_record(settings.zookeeper.jute_maxbuffer)
+        max_record_bytes = sizing.compute_max_record_bytes(settings.zookeeper.jute_maxbuffer)
         verifier = verifier_class(
             max_record_bytes, node.run_dir, lambda: server_service.from_settings(settings).uptime_seconds() is not None
         )
@@ -307,8 +307,8 @@ class NodeDisk:
                 raise UnknownFact(f"{self._conf_dir}/zoo.cfg has no super digest yet, and zkboot did not get the super password")
             disk_contents = self.prepare_snapshots_for_start()
             zookeeper = self._settings.zookeeper
-            tree_bytes = disk_contents.snapshot.size if disk_contents.snapshot else sizing.largest_tree(zookeeper.heap)
-            init_limit = sizing.init_limit(tree_bytes, zookeeper.tick_time)
+            tree_bytes = disk_contents.snapshot.size if disk_contents.snapshot else sizing.estimate_max_tree_bytes(zookeeper.heap)
+            init_limit = sizing.compute_init_limit(tree_bytes, zookeeper.tick_time)
             znode_count = znode_count or (disk_contents.snapshot.znode_count if disk_contents.snapshot else 0)
             text = zoo_cfg.render_zoo_cfg(
                 self._settings, init_limit, super_digest, dynamic_config.read_committed_config_path(self._conf_dir), znode_count

@@ -42,7 +42,7 @@ def test_terraform_makes_the_bytes_that_the_lab_boots_with(rendered: Any, settin
 def content(settings: dict[str, Any]) -> str:
     """Return the zkboot.toml that cloud-init would write."""
     (file,) = yaml.safe_load(user_data(settings))["write_files"]
-    assert (file["path"], file["owner"], file["permissions"]) == (zkboot_settings.DEFAULT_PATH, "root:root", "0600")
+    assert (file["path"], file["owner"], file["permissions"]) == (zkboot_settings.DEFAULT_SETTINGS_PATH, "root:root", "0600")
     return base64.b64decode(file["content"], validate=True).decode()
 
 
@@ -75,9 +75,9 @@ def test_the_file_is_one_that_a_person_reads(tmp_path: Path) -> None:
         "[zookeeper.extra]",
         '"a.b" = 7',
     ]
-    loaded = zkboot_settings.load(str(path))
+    loaded = zkboot_settings.load_settings(str(path))
     assert (loaded.cluster, loaded.zookeeper.tick_time, loaded.zookeeper.extra) == ("orders", 1000, {"a.b": 7})
-    origin = zkboot_settings.load_with_origins(str(path), {}).origin
+    origin = zkboot_settings.load_settings_with_origins(str(path), {}).describe_origin
     assert origin("zookeeper.tick_time") == f"{path}:9"
 
 
@@ -117,10 +117,12 @@ class Calls:
         script.chmod(0o700)
         done = subprocess.run([script], env={"PATH": f"{self._folder}:/usr/bin:/bin"}, check=False)
         enabled, enabled_too, started, stream, synced, *calls = (self._folder / "called").read_text().splitlines()
-        assert enabled == f"--quiet enable {' '.join(timers.UNITS)} {timers.LOGS}", "what `zkboot timers` switches on"
-        assert enabled_too == f"--quiet enable {timers.STREAM} {timers.METRICS}"
+        assert enabled == f"--quiet enable {' '.join(timers.TIMER_UNITS)} {timers.LOGS_SERVICE}", (
+            "what `zkboot timers` switches on"
+        )
+        assert enabled_too == f"--quiet enable {timers.STREAM_SERVICE} {timers.METRICS_SERVICE}"
         assert started == "start zkboot-volume.service zkboot-logs.service"
-        assert stream == f"start --no-block {timers.STREAM}"
+        assert stream == f"start --no-block {timers.STREAM_SERVICE}"
         assert synced == "sync", "all files are on the disk before zkboot can end the launch hook"
         return calls, done.returncode
 

@@ -60,7 +60,7 @@ def test_a_reboot_in_the_middle_of_the_first_boot(full_region: FullRegion) -> No
     machine.run("sed", "--in-place", "/^proxy = /d", "/etc/zkboot/zkboot.toml")
     machine.run("systemctl", "restart", RECOVER)  # a running turn still has the former settings
     serves_turn_by_turn(group, machine)
-    assert "=enabled" in shown(machine, timers.STREAM, "UnitFileState"), "its transactions are sent"
+    assert "=enabled" in shown(machine, timers.STREAM_SERVICE, "UnitFileState"), "its transactions are sent"
     group.scale(0)
 
 

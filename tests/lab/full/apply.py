@@ -23,7 +23,7 @@ from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET
 from tests.lab.region import REGION
 from tests.lab.settings import FASTER, merged
 from tests.lab.terraform import NoTerraform, Stack, copied
-from zkboot.aws.imds import OBSERVERS
+from zkboot.aws.imds import OBSERVER_GROUP_SUFFIX
 
 EXAMPLE = "examples/new-vpc"
 CIDR = "10.77.128.0/17"  # beside the subnets of the region's own groups
@@ -148,7 +148,7 @@ class Applied:
     @property
     def observers(self) -> Group:
         """Return the observers' group, as soon as it has launched an instance."""
-        key = GroupPlan(self._name + OBSERVERS, "", aws_region=self.aws_region).key
+        key = GroupPlan(self._name + OBSERVER_GROUP_SUFFIX, "", aws_region=self.aws_region).key
         self.region.wait_until(lambda: key in self.region.groups, "the observers' group launches")
         return self.region.groups[key]
 

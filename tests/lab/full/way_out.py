@@ -21,7 +21,7 @@ from tests.lab.full.ec2 import Image
 from tests.lab.full.region import FullRegion
 from tests.lab.gateway import Gateway, QuietHandler
 from tests.lab.region import REGION
-from zkboot.aws.proxy import AUTHORITIES
+from zkboot.aws.proxy import SYSTEM_CA_BUNDLE
 from zkboot.tls import authority
 
 PORT = 3128
@@ -47,9 +47,9 @@ class WayOut:
         (self._folder / "hosts").write_text(f"{self._address} {' '.join(names)}\n")
         (self._folder / "proxy.conf").write_text(SETTINGS.format(port=PORT, address=self._address))
         now = time.time()
-        ours = authority.make("clients", "lab", now)
-        (self._folder / "aws.pem").write_text(authority.sign(ours, "aws", names, now, 1).pem)
-        self._image = region.register(trusting(region.image, ours.pem, self._folder / "image"))
+        ours = authority.create_ca("clients", "lab", now)
+        (self._folder / "aws.pem").write_text(authority.issue_certificate(ours, "aws", names, now, 1).pem)
+        self._image = region.register(trusting(region.image, ours.certificate_pem, self._folder / "image"))
 
     def __enter__(self) -> "WayOut":
         tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
@@ -114,7 +114,7 @@ def by_own_names(gateway: Gateway) -> Callable[[dict[str, Any], Any], Iterable[b
 
 def trusting(image: Image, certificate: str, layer: Path) -> Image:
     """Return the image with one more authority in the system's list, as update-ca-certificates(8) adds it."""
-    listed = AUTHORITIES.lstrip("/")
+    listed = SYSTEM_CA_BUNDLE.lstrip("/")
     known = next(path for folder in reversed(image.layers) if (path := folder / listed).exists())
     (layer / listed).parent.mkdir(parents=True)
     (layer / listed).write_text(known.read_text() + certificate)

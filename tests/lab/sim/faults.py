@@ -14,7 +14,7 @@ from zkboot.migrate import adopt
 from zkboot.operator import commands, restart
 from zkboot.record import json_format
 from zkboot.stream.search import NoBackupBeforeRestorePoint
-from zkboot.tls.levels import WANTED_LEVEL
+from zkboot.tls.tls_stages import STAGE_BY_TLS_SETTING
 
 NEWER = json_format.SCHEMA_WITH_TLS + 1  # the older of two versions does not understand this schema
 
@@ -73,7 +73,7 @@ class Faults:
     def mixed(self, node: Node) -> None:
         """Prepare a new instance. Its zkboot may have another version, and its disk may be mounted late."""
         if self.wishes:
-            node.wish = self.wishes.choice(("", *WANTED_LEVEL))
+            node.wish = self.wishes.choice(("", *STAGE_BY_TLS_SETTING))
         draw = self.sim.random.random()
         if draw < 0.5:
             self.newer(node)
@@ -160,7 +160,7 @@ class Faults:
         """Type `zkboot restart`, and let it come some way. If TLS changes in this schedule, all get the same setting."""
         if not (nodes := self.sim.living()):
             return
-        typing, wish = own.choice(nodes), own.choice(list(WANTED_LEVEL))
+        typing, wish = own.choice(nodes), own.choice(list(STAGE_BY_TLS_SETTING))
         for node in nodes if self.wishes else ():
             node.wish = wish
         self.sim.command(typing, "restart", lambda: restart.begin(typing.world, typing.settings, lambda effect: None))

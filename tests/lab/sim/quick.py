@@ -134,7 +134,7 @@ PATCHES: tuple[tuple[object, str, Any], ...] = (
     (parallel, "read", in_turn),
     (records, "_report", stored_report),
     (records, "report_etags", report_etags),
-    (Settings, "limits", Last(Settings.limits)),
+    (Settings, "limits", Last(Settings.build_policy_limits)),
     (fact_gathering, "ClusterView", WORDS),
     (policy, "ClusterView", WORDS),
     (cycle, "ClusterView", WORDS),

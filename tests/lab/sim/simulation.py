@@ -44,7 +44,7 @@ STALE_SHARE = 0.95  # a server's staleness, as a share of zkboot's limit
 @cache
 def loaded(given: tuple[tuple[str, str], ...]) -> Any:
     """Load the settings once for each set of values, with the values that the policy derives from them."""
-    return loading.load("/dev/null", dict(given))
+    return loading.load_settings("/dev/null", dict(given))
 
 
 class Violation(Exception):
@@ -65,7 +65,7 @@ class Simulation(Scheduler):
         self.settings: Any = loaded(tuple((names | SPEED | dict(given or {})).items()))
         self.bucket = Bucket(lambda: self.now)
         self.fleet = Fleet(lambda: self.now, self._launched, self._ended)
-        self.ensemble = Ensemble(self, self.settings.staleness * STALE_SHARE, self.reach)
+        self.ensemble = Ensemble(self, self.settings.max_stale_role_seconds * STALE_SHARE, self.reach)
         self.ensemble.tell, self.ensemble.committing = self.tell, self._committing
         self.nodes: dict[str, Node] = {}
         self.arrived: Callable[[Node], None] = lambda node: None

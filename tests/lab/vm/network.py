@@ -86,15 +86,15 @@ def time_service() -> Iterator[None]:
 def aws(gateway: Gateway, bucket: str, folder: Path) -> Iterator[str]:
     """Serve the region's AWS with TLS, and yield the certificate of its CA."""
     names = ["route53.amazonaws.com", *(f"{service}.{REGION}.amazonaws.com" for service in (*SERVICES, f"{bucket}.s3"))]
-    signer = authority.make("clients", "lab", time.time() - DAY)
-    (folder / "aws.pem").write_text(authority.sign(signer, "aws", names, time.time() - DAY, 30).pem)
+    signer = authority.create_ca("clients", "lab", time.time() - DAY)
+    (folder / "aws.pem").write_text(authority.issue_certificate(signer, "aws", names, time.time() - DAY, 30).pem)
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     tls.load_cert_chain(folder / "aws.pem")
     server = make_server(ROUTER, 443, by_own_names(gateway), threaded=True, request_handler=QuietHandler, ssl_context=tls)
     # A handshake that a power cut interrupts must not block the thread that accepts connections.
     server.socket.do_handshake_on_connect = False  # type: ignore[attr-defined]
     with _serving(server):
-        yield signer.pem
+        yield signer.certificate_pem
 
 
 @contextmanager

@@ -36,7 +36,7 @@ from tests.tools.aws_check.report import Played, Report, public
 from tests.tools.aws_check.scene import Instance, Scene, Told, healed
 from tests.tools.aws_check.shell import Shell
 from zkboot.monitoring import metrics
-from zkboot.tls import parameters
+from zkboot.tls import ca_parameters
 
 HERE = "eu-west-1"
 WHO = Account("123456789012", "arn:aws:iam::123456789012:user/ann", HERE)
@@ -79,7 +79,9 @@ def test_the_client_finds_the_voters_of_an_ensemble_with_dns_records(tmp_path: P
 
 def test_a_server_that_does_not_answer_is_soon_left_for_the_next(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """An instance that boots or ends does not answer. Waiting for it would look like an ensemble that takes no writes."""
-    (tmp_path / "client.pem").write_text(parameters.client_file(parameters.new("orders", time.time()), time.time()))
+    (tmp_path / "client.pem").write_text(
+        ca_parameters.issue_client_bundle(ca_parameters.create_cluster_cas("orders", time.time()), time.time())
+    )
     monkeypatch.setattr(client, "CERTIFICATE", tmp_path / "client.pem")
     monkeypatch.setattr(client, "HOSTS", tmp_path / "hosts")
     monkeypatch.setattr(client, "CONNECT", 0.1)
@@ -516,7 +518,7 @@ def test_figures_are_found_as_soon_as_the_journal_has_arrived(aws: None) -> None
     stream = {"logGroupName": f"/zkboot/{NAME}", "logStreamName": "i-1/metrics"}
     logs.create_log_group(logGroupName=stream["logGroupName"])
     logs.create_log_stream(**stream)
-    event = json.dumps(metrics.document(NAME, "i-1", time.time(), {"Quorum": 1, "ZxidLag": 0}, {}))
+    event = json.dumps(metrics.build_emf_document(NAME, "i-1", time.time(), {"Quorum": 1, "ZxidLag": 0}, {}))
     with extracted():
         logs.put_log_events(**stream, logEvents=[{"timestamp": int(time.time() * 1000), "message": event}])
     assert assumptions.figures(here) == ("1 values of Quorum", True)

@@ -10,13 +10,13 @@ from kazoo.client import KazooClient
 
 from tests.lab.aws import BUCKET, CLUSTER, Node
 from tests.lab.servers import DEADLINE, IDENTITY, PASSWORD, Machine
-from zkboot.aws import places
-from zkboot.aws.backups import S3Backups
-from zkboot.aws.s3 import S3Store
+from zkboot.aws import backup_locations
+from zkboot.aws.backup_bucket import S3BackupStore
+from zkboot.aws.s3_store import S3Store
 from zkboot.backup import catalogue, verify
 from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import BackupRepository
-from zkboot.host.clock import NodeClock
+from zkboot.host.clock import SystemClock
 from zkboot.restore.node_backups import NodeBackups
 from zkboot.settings.keys import Backup, Settings
 from zkboot.stream.buckets import BackupBuckets
@@ -35,11 +35,14 @@ class Place:
         self.settings: Settings = machine.settings._replace(
             cluster=CLUSTER, aws=aws.settings.aws, backup=Backup(prefix=PREFIX, bucket=BUCKET, **backup)
         )
-        self.store = S3Backups(self.settings)
-        self.second = S3Backups.of_copies(self.settings)
+        self.store = S3BackupStore(self.settings)
+        self.second = S3BackupStore.for_copy_bucket(self.settings)
         self.said: list[str] = []
-        store, tasks = S3Store(self.settings), NodeBackups(places.buckets(self.settings, quick=True), self.settings, self.copy)
-        self.world = World(store, aws.autoscaling, aws.metadata, machine.server, machine.disk, NodeClock(), tasks)
+        store, tasks = (
+            S3Store(self.settings),
+            NodeBackups(backup_locations.open_cluster_buckets(self.settings, fail_fast=True), self.settings, self.copy),
+        )
+        self.world = World(store, aws.autoscaling, aws.metadata, machine.server, machine.disk, SystemClock(), tasks)
         self._admin = aws.region.client("s3")
 
     @property

@@ -15,7 +15,7 @@ from tests.lab.servers import Machine, machines
 from tests.servers.backup.ensemble import PREFIX, Place, client, prove
 from zkboot import steps
 from zkboot.aws import credentials
-from zkboot.aws.backups import S3Backups
+from zkboot.aws.backup_bucket import S3BackupStore
 from zkboot.backup import age_file, catalogue
 from zkboot.backup import manifest as manifests
 from zkboot.backup.manifest import MANIFEST_SUFFIX, TARBALL_SUFFIX, VERIFIED_SUFFIX, backup_name_at
@@ -90,7 +90,7 @@ def test_each_backup_is_copied_and_read_back_there(place: Place, server: Machine
         assert (head["ServerSideEncryption"], head["SSEKMSKeyId"]) == ("aws:kms", KEY)
     place.typed()
     assert place.said[-1] == f"nothing was written since backup {name}: it is still current", "nothing is copied twice"
-    assert S3Backups.of_copies(place.settings._replace(backup=place.settings.backup._replace(copy_bucket=""))) is None
+    assert S3BackupStore.for_copy_bucket(place.settings._replace(backup=place.settings.backup._replace(copy_bucket=""))) is None
 
 
 def test_a_second_bucket_that_denies_costs_the_backup_nothing_and_gets_it_later(
@@ -101,8 +101,8 @@ def test_a_second_bucket_that_denies_costs_the_backup_nothing_and_gets_it_later(
     )  # a backup's name is its second, so another test's backup may have the same name
     good = vault.read_text()
     vault.write_text(good.replace(ADMIN_SECRET, "x").replace(ADMIN_KEY, "AKIANOBODY"))
-    credentials.forget()
-    place.second = S3Backups.of_copies(place.settings)
+    credentials.clear_credentials_cache()
+    place.second = S3BackupStore.for_copy_bucket(place.settings)
     place.scheduled()
     name = place.newest().name
     assert place.listed().newest_undamaged and place.listed().newest_undamaged.verified_at and not copied(place)
@@ -110,8 +110,8 @@ def test_a_second_bucket_that_denies_costs_the_backup_nothing_and_gets_it_later(
     assert remembered(place) != name, "without a copy the backups' age goes on growing, and its alarm rings"
     place.said.clear()
     vault.write_text(good)
-    credentials.forget()
-    place.second = S3Backups.of_copies(place.settings)
+    credentials.clear_credentials_cache()
+    place.second = S3BackupStore.for_copy_bucket(place.settings)
     # The node that made the backup may still be copying it. After one more look, every node may copy it.
     place.scheduled()
     assert place.said == ["no backup is due: the next one in 24 h"]
@@ -287,7 +287,9 @@ def test_another_regions_copy_of_the_same_second_is_not_called_damaged(place: Pl
 
 
 def test_copies_that_cannot_be_listed_are_said(place: Place) -> None:
-    place.second = S3Backups.of_copies(place.settings._replace(backup=place.settings.backup._replace(copy_profile="none")))
+    place.second = S3BackupStore.for_copy_bucket(
+        place.settings._replace(backup=place.settings.backup._replace(copy_profile="none"))
+    )
     place.scheduled()
     assert any("The config profile (none) could not be found" in said for said in place.said)
     with pytest.raises(UnknownFact):

@@ -206,7 +206,7 @@ def test_memory_and_disk_that_are_short_refuse_it(place: Place, server: Machine,
     with client(server) as zk:
         zk.create("/room-", sequence=True)
     place.typed()
-    monkeypatch.setattr(sizing, "available_memory", lambda: 64 * sizing.MIB)
+    monkeypatch.setattr(sizing, "read_available_memory_bytes", lambda: 64 * sizing.MIB)
     with pytest.raises(UnknownFact, match=r"no drill here: the scratch server needs 224.0 MiB of memory, 64.0 MiB are available"):
         drilled(place)
     monkeypatch.undo()

@@ -26,7 +26,7 @@ from zkboot import steps
 from zkboot.backup.manifest import DRILLED_SUFFIX, VERIFIED_SUFFIX, Manifest
 from zkboot.errors import DamagedData, EndedBySignal, ZkbootError
 from zkboot.migrate.backup_import import import_as_backup
-from zkboot.migrate.required_settings import JAAS, SASL
+from zkboot.migrate.required_settings import JAAS_CONFIG_PROPERTY, SASL_PROVIDER_CLASS
 from zkboot.migrate.snapshot_conversion import ImportRequest
 from zkboot.model import Configuration, Mode
 from zkboot.zookeeper.data import startup_digest_check
@@ -167,14 +167,18 @@ def test_the_settings_that_the_data_needs_are_named(place: Place, tmp_path: Path
         fill(zk)
 
     with monkeypatch.context() as old:
-        options = f"-Djute.maxbuffer=4000000 -Dzookeeper.authProvider.1={SASL} -Dzookeeper.snapshot.compression.method=snappy"
+        options = f"-Djute.maxbuffer=4000000 -Dzookeeper.authProvider.1={SASL_PROVIDER_CLASS} -Dzookeeper.snapshot.compression.method=snappy"
         old.setenv("JAVA_TOOL_OPTIONS", options)
         data = older.data_of(zookeeper_home() / "lib", tmp_path / "old", more, snap_count=20)
     (data / "version-2/snapshot.0.snappy").unlink()
-    with pytest.raises(ZkbootError, match=rf"'/large'.*jute_maxbuffer.* 3145728\n.*'/users'.*{JAAS}"):
+    with pytest.raises(ZkbootError, match=rf"'/large'.*jute_maxbuffer.* 3145728\n.*'/users'.*{JAAS_CONFIG_PROPERTY}"):
         imported(place, data)
     assert not place.keys()
-    named = {"jute_maxbuffer": 3145728, "extra": {"authProvider.sasl": SASL}, "jvm_flags": (f"-D{JAAS}=/etc/jaas.conf",)}
+    named = {
+        "jute_maxbuffer": 3145728,
+        "extra": {"authProvider.sasl": SASL_PROVIDER_CLASS},
+        "jvm_flags": (f"-D{JAAS_CONFIG_PROPERTY}=/etc/jaas.conf",),
+    }
     place.settings = place.settings._replace(zookeeper=place.settings.zookeeper._replace(**named))
     imported(place, data)
 

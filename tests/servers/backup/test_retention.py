@@ -11,14 +11,14 @@ from tests.lab import faults
 from tests.lab.aws import BUCKET, CLUSTER, Node
 from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET
 from tests.lab.stream import repository
-from zkboot.aws import backups as aws_backups
-from zkboot.aws.backups import S3Backups
+from zkboot.aws import backup_bucket as aws_backups
+from zkboot.aws.backup_bucket import S3BackupStore
 from zkboot.backup import catalogue
 from zkboot.backup import manifest as manifests
 from zkboot.backup.manifest import DRILLED_SUFFIX, MANIFEST_SUFFIX, TARBALL_SUFFIX, VERIFIED_SUFFIX, Manifest, TarballFile
 from zkboot.backup.repository import BackupRepository
 from zkboot.errors import UnknownFact, ZkbootError
-from zkboot.host.clock import NodeClock
+from zkboot.host.clock import SystemClock
 from zkboot.model import ClusterIdentity, ClusterRecord, ClusterScope, GenerationState, Intent
 from zkboot.record import store as records
 from zkboot.settings.keys import Backup
@@ -41,11 +41,11 @@ class Shelf:
 
     def __init__(self, aws: Node, **rules: Any) -> None:
         self.settings = aws.settings._replace(backup=Backup(prefix=PREFIX, bucket=BUCKET, **rules))
-        self.store = S3Backups(self.settings)
+        self.store = S3BackupStore(self.settings)
         self.admin = aws.region.client("s3")
         self.said: list[str] = []
         server: Any = None  # retention asks no server, disk or group
-        self.world = World(aws.store, server, aws.metadata, server, server, NodeClock(), server)
+        self.world = World(aws.store, server, aws.metadata, server, server, SystemClock(), server)
         for key in self.keys():
             self.admin.delete_object(Bucket=BUCKET, Key=PREFIX + key)
 
@@ -267,7 +267,7 @@ def test_a_locked_bucket_takes_backups_and_hides_them_when_they_are_deleted(
     credentials = tmp_path / "credentials"
     credentials.write_text(f"[vault]\naws_access_key_id = {ADMIN_KEY}\naws_secret_access_key = {ADMIN_SECRET}\n")
     monkeypatch.setenv("AWS_SHARED_CREDENTIALS_FILE", str(credentials))
-    store = S3Backups(shelf.settings._replace(backup=shelf.settings.backup._replace(bucket=bucket)))
+    store = S3BackupStore(shelf.settings._replace(backup=shelf.settings.backup._replace(bucket=bucket)))
 
     names = [shelf.add(days, VERIFIED_SUFFIX) for days in (3, 2)]
     for key in sorted(shelf.keys()):
@@ -305,7 +305,7 @@ def test_a_copy_is_as_current_as_what_it_was_made_of(aws: Node) -> None:
 
 
 def test_old_segments_of_the_stream_are_deleted_in_batches(aws: Node, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(aws_backups, "MOST_DELETED", 3)
+    monkeypatch.setattr(aws_backups, "MAX_KEYS_PER_DELETE", 3)
     monkeypatch.setattr(prune, "merge_small_segments", lambda *_: None)  # these segments have no content
     shelf = Shelf(aws, keep_count=1, keep_days=0, stream_days=0)
     old, _ = shelf.add(2, VERIFIED_SUFFIX), shelf.add(1, VERIFIED_SUFFIX)  # both go up to transaction 2

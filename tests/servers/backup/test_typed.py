@@ -131,7 +131,7 @@ def test_the_older_tools_keys_reach_a_bucket_that_the_instance_role_does_not(zk:
     assert f"warning: {place} has AWS access keys (backup.aws_access_key)" in done.stdout
     assert kept.stat().st_mode & 0o777 == 0o600 and key["SecretAccessKey"] in kept.read_text()
     shown = machine.zkboot("config").stdout
-    assert re.search(rf'^backup.profile +"{aws_keys.PROFILE}"', shown, re.MULTILINE)
+    assert re.search(rf'^backup.profile +"{aws_keys.GENERATED_PROFILE_NAME}"', shown, re.MULTILINE)
     files = {path: path.read_bytes() for path in machine.root.rglob("*") if path.is_file() and path not in (place, kept)}
     files |= {path: path.read_bytes() for path in (Path(f"/proc/{machine.server_pid}/environ"),)}
     told = {"backup": done.stdout.encode(), "config": shown.encode(), **files}

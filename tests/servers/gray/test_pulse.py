@@ -61,20 +61,24 @@ def test_each_fault_shows_also_with_local_sessions(tmp_path: Path) -> None:
 
 def test_with_required_tls_and_the_prometheus_provider(tmp_path: Path) -> None:
     with machines(tmp_path, 1, tls="required", metrics_port=20_000 + os.getpid() % 10_000) as (one,):
-        ca = authority.make("members", "test", time.time())
-        own = authority.sign(ca, "member", [one.address], time.time(), 1)
+        ca = authority.create_ca("members", "test", time.time())
+        own = authority.issue_certificate(ca, "member", [one.address], time.time(), 1)
         tls_files.write_files(
-            str(one.conf), tls_files.TlsState(TlsStage.TLS_ONLY, own.ends), tls_files.PemFiles(own.pem, ca.pem, ca.pem)
+            str(one.conf),
+            tls_files.TlsState(TlsStage.TLS_ONLY, own.expires_at),
+            tls_files.PemFiles(own.pem, ca.certificate_pem, ca.certificate_pem),
         )
         one.create()
         expect_well(one)
         assert "ERROR" not in one.log()
         tls_files.write_files(str(one.conf), tls_files.TlsState(TlsStage.TLS_ONLY, ends=1))
         assert take(one).seconds is not None, "a server whose certificate has expired would not come back from a restart"
-        stranger = authority.sign(authority.make("members", "other", time.time()), "member", [], time.time(), 1)
+        stranger = authority.issue_certificate(authority.create_ca("members", "other", time.time()), "member", [], time.time(), 1)
         (one.conf / "tls").rename(one.conf / "watched")
         tls_files.write_files(
-            str(one.conf), tls_files.TlsState(TlsStage.TLS_ONLY, own.ends), tls_files.PemFiles(stranger.pem, stranger.pem, "")
+            str(one.conf),
+            tls_files.TlsState(TlsStage.TLS_ONLY, own.expires_at),
+            tls_files.PemFiles(stranger.pem, stranger.pem, ""),
         )
         assert one.server.probe_health(one.address) is None, "a refusal is no sign of a stuck server"
 

@@ -10,7 +10,7 @@ import pytest
 from tests.lab.settings import zookeeper_home
 from zkboot.migrate import adoption_checks, former_settings, start_checks
 from zkboot.migrate.former_server import FormerServer
-from zkboot.migrate.required_settings import JAAS, SASL
+from zkboot.migrate.required_settings import JAAS_CONFIG_PROPERTY, SASL_PROVIDER_CLASS
 from zkboot.operator.preconditions import Refused
 from zkboot.settings.keys import Aws, Node, Settings, Zookeeper
 from zkboot.zookeeper.config import dynamic_config
@@ -37,17 +37,26 @@ def checked(settings: Settings, lines: str, *flags: str) -> former_settings.Sett
 def test_all_obstacles_are_named_at_once(settings: Settings, tmp_path: Path) -> None:
     Path(settings.node.conf_dir, "zookeeper.properties").symlink_to(tmp_path / "managed")
     lines = (
-        f"{THREE}secureClientPort=2281\nsslQuorum=true\nssl.keyStore.location={tmp_path}/gone.jks\nauthProvider.1={SASL}\n"
+        f"{THREE}secureClientPort=2281\nsslQuorum=true\nssl.keyStore.location={tmp_path}/gone.jks\nauthProvider.1={SASL_PROVIDER_CLASS}\n"
         "authProvider.2=com.example.Own\nquorum.auth.kerberos.servicePrincipal=zookeeper/_HOST\n"
     )
     found = checked(settings, lines, "-Dzookeeper.skipACL=yes").obstacles
-    parts = "skipACL", "is a link", "gone.jks", JAAS, "com.example.Own", "host names in TLS", "_HOST", "no port without TLS"
+    parts = (
+        "skipACL",
+        "is a link",
+        "gone.jks",
+        JAAS_CONFIG_PROPERTY,
+        "com.example.Own",
+        "host names in TLS",
+        "_HOST",
+        "no port without TLS",
+    )
     assert all(part in obstacle for part, obstacle in zip(parts, found, strict=True))
 
 
 def test_the_options_of_the_jvm_become_settings(settings: Settings, tmp_path: Path) -> None:
     (tmp_path / "jaas").write_text("Server { org.apache.zookeeper.server.auth.DigestLoginModule required; };")
-    jaas = f"-D{JAAS}={tmp_path}/jaas"
+    jaas = f"-D{JAAS_CONFIG_PROPERTY}={tmp_path}/jaas"
     flags = "-Xmx1000m -Xmx2G -Dzookeeper.log.dir=/x -Dzookeeper.extendedTypesEnabled=true -Djavax.net.ssl.keyStorePassword=hush"
     found = checked(settings, "", jaas, "-javaagent:/opt/jmx.jar", *flags.split())
     assert tomllib.loads(former_settings.format_as_toml(found.settings_to_add))["zookeeper"] == {

@@ -12,7 +12,7 @@ from botocore.credentials import RefreshableCredentials
 from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET
 from tests.lab.laptop import Account, account, zkboot
 from zkboot.aws import credentials
-from zkboot.aws.session import clients
+from zkboot.aws.session import get_shared_clients
 
 ROLE = "role_arn = arn:aws:iam::123456789012:role/operators\n"
 MFA = f"{ROLE}source_profile = ann\nmfa_serial = arn:aws:iam::123456789012:mfa/ann\n"
@@ -46,8 +46,8 @@ def config(region: Account, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
 
 
 def new_process() -> None:
-    clients.cache_clear()
-    credentials.forget()
+    get_shared_clients.cache_clear()
+    credentials.clear_credentials_cache()
 
 
 def no_terminal(prompt: str) -> str:

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from zkboot.aws import own_machine
+from zkboot.aws import operator_mode
 from zkboot.cli import sending
 from zkboot.errors import UnknownFact
 from zkboot.remote import run_command
@@ -35,7 +35,7 @@ class Ssm(HTTPServer):
 
     def run(self, level: str = "rescue") -> Answer:
         settings = Settings("orders", Aws("", region="eu-west-1", endpoint_url=f"http://127.0.0.1:{self.server_port}"))
-        with own_machine.operating():
+        with operator_mode.enter_operator_mode():
             return run_command.run(settings, level, "i-1", Request("a" * 32, 0, 1, ["restore"], caller="arn"), lambda text: None)
 
 

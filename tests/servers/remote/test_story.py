@@ -13,7 +13,7 @@ from tests.lab.group import Group
 from tests.lab.laptop import CLUSTER, LOG_GROUP, Agents, Typed, account, shipped_metrics, zkboot
 from tests.lab.schema import checked
 from tests.lab.settings import NO_AUTO_RESTORE
-from zkboot.aws.session import clients
+from zkboot.aws.session import get_shared_clients
 from zkboot.cli import sending
 from zkboot.remote.request import decoded
 
@@ -83,8 +83,8 @@ def test_what_a_policy_allows(zk: Group, role: str, allowed: list[str], denied: 
 
 
 def test_commands_work_while_a_zone_and_the_logs_are_away(zk: Group, agents: Agents, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("zkboot.aws.session.ATTEMPTS", 1)
-    clients.cache_clear()
+    monkeypatch.setattr("zkboot.aws.session.MAX_ATTEMPTS", 1)
+    get_shared_clients.cache_clear()
     away = min(machine.instance_id for machine in zk.living)
     with zk.region.gateway.add(Fault(disruption([away]), calls="ec2:DescribeInstances")):
         assert "healthy: 3 of 3" in done("status").out
@@ -94,7 +94,7 @@ def test_commands_work_while_a_zone_and_the_logs_are_away(zk: Group, agents: Age
             done("config")
             assert agents.sent[-1][0] != away
             assert done("config", "--instance", away).err.count("unknown") == 0, "a named member needs neither"
-    clients.cache_clear()
+    get_shared_clients.cache_clear()
 
 
 def test_without_the_agent_it_says_what_to_type(agents: Agents) -> None:

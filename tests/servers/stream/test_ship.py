@@ -9,8 +9,8 @@ from tests.lab.aws import BUCKET, CLUSTER, Node
 from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET
 from tests.lab.servers import IDENTITY, machines
 from tests.servers.backup.ensemble import Place, client, prove
-from zkboot.aws.backups import of_second_bucket
-from zkboot.aws.segments import Segments
+from zkboot.aws.backup_bucket import derive_copy_bucket_settings
+from zkboot.aws.segment_bucket import S3SegmentStore
 from zkboot.backup.backup_location import stream_prefix_for
 from zkboot.stream import log_shipping, segments
 from zkboot.upkeep import schedule
@@ -53,7 +53,7 @@ def logged(place: Place) -> list[int]:
 
 
 def test_every_transaction_is_there_once_and_an_idle_server_says_so(aws: Node, place: Place) -> None:
-    shipper = log_shipping.LogShipper(Segments(place.settings), place.settings, place.said.append)
+    shipper = log_shipping.LogShipper(S3SegmentStore(place.settings), place.settings, place.said.append)
     with client(place.machine) as zk:
         zk.create("/a", b"1")
         turn(place, shipper)
@@ -67,7 +67,7 @@ def test_every_transaction_is_there_once_and_an_idle_server_says_so(aws: Node, p
         empty = stored(aws)[-1]
         assert empty.after_zxid == empty.last_zxid == logged(place)[-1]
         zk.set("/a", b"3")
-        again = log_shipping.LogShipper(Segments(place.settings), place.settings, place.said.append)
+        again = log_shipping.LogShipper(S3SegmentStore(place.settings), place.settings, place.said.append)
         turn(place, again)
         assert shipped(aws) == logged(place), "another process goes on from what the bucket has"
         assert len(stored(aws)) == 4
@@ -91,7 +91,7 @@ def test_every_transaction_is_there_once_and_an_idle_server_says_so(aws: Node, p
     ],
 )
 def test_while_s3_is_away_the_log_keeps_the_transactions(aws: Node, place: Place, fault: str) -> None:
-    shipper = log_shipping.LogShipper(Segments(place.settings), place.settings, place.said.append)
+    shipper = log_shipping.LogShipper(S3SegmentStore(place.settings), place.settings, place.said.append)
     calls = {"deny": ["s3:PutObject"], "lose_answer": ["s3:PutObject"]}.get(fault, [])
     with client(place.machine) as zk:
         zk.create("/a", b"1")
@@ -115,7 +115,7 @@ def test_while_s3_is_away_the_log_keeps_the_transactions(aws: Node, place: Place
 @pytest.mark.slow
 def test_a_long_stream_makes_a_backup_due(place: Place, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(schedule, "LONG_STREAM_BYTES", 1_000_000)
-    shipper = log_shipping.LogShipper(Segments(place.settings), place.settings, place.said.append)
+    shipper = log_shipping.LogShipper(S3SegmentStore(place.settings), place.settings, place.said.append)
     prove(place.machine)
     place.typed()
     with client(place.machine) as zk:
@@ -138,8 +138,8 @@ def test_a_second_bucket_gets_the_same(aws: Node, place: Place, tmp_path: Path, 
     backup = place.settings.backup._replace(
         copy_bucket="second", copy_region="us-west-2", copy_profile="vault", sse="aws:kms", copy_kms_key="alias/copies"
     )
-    settings = of_second_bucket(place.settings._replace(backup=backup))
-    turn(place, log_shipping.LogShipper(Segments(settings), settings, place.said.append))
+    settings = derive_copy_bucket_settings(place.settings._replace(backup=backup))
+    turn(place, log_shipping.LogShipper(S3SegmentStore(settings), settings, place.said.append))
     assert not aws.region.objects(PREFIX)
     (key,) = aws.region.objects(PREFIX, "second")
     assert admin.head_object(Bucket="second", Key=key)["SSEKMSKeyId"] == "alias/copies"

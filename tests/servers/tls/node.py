@@ -9,7 +9,7 @@ from cryptography import x509
 from zkboot.errors import UnknownFact
 from zkboot.model import ClusterScope, LocalNode
 from zkboot.settings.keys import Aws, Node, Settings, Zookeeper
-from zkboot.tls.node import NodeTls
+from zkboot.tls.node_tls import NodeTlsManager
 
 DAY = 86_400
 NOW = 1_800_000_000.0
@@ -46,7 +46,7 @@ class Machine:
         scope = ClusterScope("123456789012", "eu-west-1", "vpc-1", "zk")
         metadata = SimpleNamespace(me=lambda: LocalNode(f"i-{address}", address, "eu-west-1a", scope))
         clock: Any = SimpleNamespace(now=lambda: self.time)
-        self.tls = NodeTls(settings, ssm, metadata, clock)  # type: ignore[arg-type]
+        self.tls = NodeTlsManager(settings, ssm, metadata, clock)  # type: ignore[arg-type]
 
     def file(self, name: str) -> str:
         return (self.conf / "tls" / name).read_text()

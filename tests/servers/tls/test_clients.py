@@ -16,7 +16,7 @@ from tests.lab.settings import PATIENT, merged
 from tests.lab.story import LONG
 from tests.lab.tls import CONFIRM, done
 from tests.servers.tls.clients import as_in_the_manual, fetched, gets_in, in_java, secret
-from zkboot.tls import parameters
+from zkboot.tls import ca_parameters
 
 
 @pytest.fixture
@@ -83,11 +83,13 @@ def test_the_java_client_has_its_own_identity_until_it_is_revoked(region: Accoun
 def test_the_manuals_stores_for_java_work_during_a_rotation(region: Account, tmp_path: Path) -> None:
     zk = region.cluster(1, settings=merged(PATIENT, {"zookeeper": {"tls": "required"}}))
     zk.wait_until(lambda: zk.in_service(1), "it serves", LONG)
-    old = parameters.of_text(secret(zk, "ca"), CLUSTER, "ca")
-    new = parameters.new(CLUSTER, time.time())
-    for known in (old.known + new.known, new.known + old.known):  # the server's CA is the first of two, then the second
-        both = parameters.Authorities(known)
-        (tmp_path / "client.pem").write_text(parameters.client_file(both, time.time(), old.of(parameters.CLIENTS)[0]))
+    old = ca_parameters.parse_cas(secret(zk, "ca"), CLUSTER, "ca")
+    new = ca_parameters.create_cluster_cas(CLUSTER, time.time())
+    for known in (old.cas + new.cas, new.cas + old.cas):  # the server's CA is the first of two, then the second
+        both = ca_parameters.ClusterCas(known)
+        (tmp_path / "client.pem").write_text(
+            ca_parameters.issue_client_bundle(both, time.time(), old.filter_by_purpose(ca_parameters.CLIENT_CA_PURPOSE)[0])
+        )
         as_in_the_manual("client-certificates.md", "keytool", tmp_path)
         stores: dict[str, object] = {"keyStore": tmp_path / "keystore.p12", "trustStore": tmp_path / "truststore.p12"}
         assert "[zkboot, zookeeper]" in in_java(zk, stores, "ls /")

@@ -22,7 +22,7 @@ from tests.lab.story import LONG
 from tests.lab.tls import CONFIRM, done
 from tests.servers.tls.clients import as_in_the_manual, fetched, gets_in, in_java, passage, secret, typed
 from zkboot.errors import UsageError
-from zkboot.tls import authority, company
+from zkboot.tls import authority, external_ca
 
 
 def curve(name: str) -> tuple[str, ...]:
@@ -56,7 +56,7 @@ def respelled(folder: Path, name: str, by: str, kind: _ASN1Type, organization: s
     builder = x509.CertificateBuilder(
         old.issuer, x509.Name(parts), old.public_key(), 5, old.not_valid_before_utc, old.not_valid_after_utc, [*old.extensions]
     )
-    (folder / f"{name}.crt").write_text(authority.pem_of(builder.sign(key, hashes.SHA256())))  # type: ignore[arg-type]
+    (folder / f"{name}.crt").write_text(authority.certificate_to_pem(builder.sign(key, hashes.SHA256())))  # type: ignore[arg-type]
 
 
 def test_a_ca_by_which_no_client_gets_in_is_refused(tmp_path: Path) -> None:
@@ -76,9 +76,9 @@ def test_a_ca_by_which_no_client_gets_in_is_refused(tmp_path: Path) -> None:
         (ca, now + 91 * 86_400, "expired on"),
     ):
         with pytest.raises(UsageError, match=says):
-            company.read(str(path), "orders", at)
-    found = company.read(str(ca), "orders", now)
-    assert company.is_for(company.cross_signed(found, "acme", "orders", now), found)
+            external_ca.read_ca_certificate(str(path), "orders", at)
+    found = external_ca.read_ca_certificate(str(ca), "orders", now)
+    assert external_ca.has_cross_certificate_for(external_ca.create_cross_certificate(found, "acme", "orders", now), found)
 
 
 PKCS_7, KEPT = "openssl crl2pkcs7 -nocrl -certfile ca.crt", "-passout env:STORE_PASSWORD"
@@ -107,10 +107,10 @@ def test_each_form_is_read_or_its_refusal_converts_it(tmp_path: Path, making: st
     typed(making, tmp_path)
     if form:
         with pytest.raises(UsageError, match=form) as refused:
-            company.read(str(path), "orders", time.time())
+            external_ca.read_ca_certificate(str(path), "orders", time.time())
         typed(refused.value.next_step.removeprefix("convert it: "), tmp_path)
         path = tmp_path / "ca.pem"
-    assert authority.pem_of(company.read(str(path), "orders", time.time())) == ca.read_text()
+    assert authority.certificate_to_pem(external_ca.read_ca_certificate(str(path), "orders", time.time())) == ca.read_text()
 
 
 def test_the_operator_chooses_from_a_bundle(tmp_path: Path) -> None:
@@ -118,8 +118,8 @@ def test_the_operator_chooses_from_a_bundle(tmp_path: Path) -> None:
     (both := tmp_path / "both").write_text(root.read_text().rstrip() + below.read_text())
     for named in (str(both), f"{both}:0", f"{both}:3"):
         with pytest.raises(UsageError, match=r"both:1  root CA, CN=Root\n.*both:2  intermediate CA, CN=Services"):
-            company.read(named, "orders", time.time())
-    assert authority.pem_of(company.read(f"{both}:2", "orders", time.time())) == below.read_text()
+            external_ca.read_ca_certificate(named, "orders", time.time())
+    assert authority.certificate_to_pem(external_ca.read_ca_certificate(f"{both}:2", "orders", time.time())) == below.read_text()
 
 
 def joined(zk: Group, folder: Path, name: str = "acme") -> dict[str, object]:

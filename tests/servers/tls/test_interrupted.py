@@ -9,8 +9,8 @@ from tests.servers.tls.node import DAY, NOW, Machine, Ssm
 from zkboot import files
 from zkboot.model import TlsStage
 from zkboot.operator.renewal import KNOWN, next_step
-from zkboot.tls import parameters
-from zkboot.tls.parameters import Authorities
+from zkboot.tls import ca_parameters
+from zkboot.tls.ca_parameters import ClusterCas
 
 FILES = 4  # everybody.pem, members.pem, node.pem, held.json
 
@@ -39,7 +39,7 @@ def stopped(node: Machine, level: TlsStage | None, after: int) -> bool:
 
 def trusts_itself(node: Machine) -> bool:
     """Return whether the node trusts the CA of its own certificate. Otherwise its server could not connect to itself."""
-    *_, signer = parameters.BLOCK.finditer(node.file("node.pem"))
+    *_, signer = ca_parameters.PEM_BLOCK_PATTERN.finditer(node.file("node.pem"))
     return signer.group() in node.file("members.pem")
 
 
@@ -59,18 +59,18 @@ def test_a_first_start_goes_on_wherever_it_was_stopped(tmp_path: Path) -> None:
 
 def test_a_new_authority_is_never_used_before_it_is_trusted(tmp_path: Path) -> None:
     """The node was off while the CA was new, so it learns to trust it and gets a certificate of it at once."""
-    first, second = (parameters.new("orders", at) for at in (NOW, NOW + DAY))
+    first, second = (ca_parameters.create_cluster_cas("orders", at) for at in (NOW, NOW + DAY))
     for written in count():
         ssm = Ssm()
-        ssm.held["/zkboot/orders/ca"] = parameters.to_text(first)
+        ssm.held["/zkboot/orders/ca"] = ca_parameters.serialize_cas(first)
         node = Machine(tmp_path, ssm, f"10.0.0.{written}")
         node.tls.prepare_for_stage(TlsStage.TLS_ONLY)
-        ssm.held["/zkboot/orders/ca"] = parameters.to_text(Authorities(first.known + second.known))
+        ssm.held["/zkboot/orders/ca"] = ca_parameters.serialize_cas(ClusterCas(first.cas + second.cas))
         node.time += 40 * DAY
         ended = not stopped(node, None, written)
         assert trusts_itself(node)
         assert node.tls.prepare_for_stage(None) == "" and trusts_itself(node) and node.days == 30
-        assert second.known[0].pem in node.file("node.pem")
+        assert second.cas[0].certificate_pem in node.file("node.pem")
         if ended:
             break
     assert written == FILES
@@ -78,9 +78,9 @@ def test_a_new_authority_is_never_used_before_it_is_trusted(tmp_path: Path) -> N
 
 def test_a_renewal_that_has_written_only_the_authorities_goes_on() -> None:
     """All CAs are lost, and the command is stopped before it writes the file for clients. Typed again, it writes it."""
-    old = parameters.client_file(parameters.new("orders", NOW), NOW)
+    old = ca_parameters.issue_client_bundle(ca_parameters.create_cluster_cas("orders", NOW), NOW)
     text = next_step("orders", None, old, NOW).authorities
     assert text is not None
-    known = parameters.of_text(text, "orders", "ca")
+    known = ca_parameters.parse_cas(text, "orders", "ca")
     step = next_step("orders", known, old, NOW + KNOWN)
-    assert step.authorities is None and step.client is not None and known.known[1].pem in step.client
+    assert step.authorities is None and step.client is not None and known.cas[1].certificate_pem in step.client

@@ -13,12 +13,12 @@ from cryptography import x509
 from tests.lab.laptop import Account, account
 from tests.lab.region import BUCKET, REGION
 from tests.servers.tls.node import Machine, Ssm
-from zkboot.aws.s3 import S3Store
+from zkboot.aws.s3_store import S3Store
 from zkboot.errors import AccessDenied, UnknownFact, UsageError
 from zkboot.model import TlsStage
 from zkboot.operator import clients as operator
 from zkboot.settings.keys import Aws, Settings
-from zkboot.tls import clients, ledger
+from zkboot.tls import client_ledger, client_trust
 
 CLUSTERS = count()
 
@@ -47,22 +47,22 @@ class Cluster:
 
     def issue(self, name: str) -> str:
         operator.issue(self.store, self.settings, name)
-        return str(self.store.get_secret(clients.parameter_of(self.name, name)))
+        return str(self.store.get_secret(client_trust.build_client_parameter_name(self.name, name)))
 
     def revoke(self, name: str) -> None:
         operator.expect_known(self.store, self.name, name)
         operator.revoke(self.store, self.settings, name)
 
     def lose_list(self) -> None:
-        self.store.delete(clients.key_of(self.name))
+        self.store.delete(client_trust.build_trust_list_key(self.name))
 
     def lose_ledger(self) -> None:
-        for page in range(ledger.read(self.store, self.name).pages):
+        for page in range(client_ledger.read_ledger(self.store, self.name).page_count):
             self.region.client("ssm").delete_parameter(Name=f"/zkboot/{self.name}/clients/ledger.{page + 1}")
 
     def in_bucket(self) -> tuple[list[str], bool]:
         """What a member of 0.8.0 reads."""
-        found = json.loads(self.store.get(clients.key_of(self.name)).body)
+        found = json.loads(self.store.get(client_trust.build_trust_list_key(self.name)).body)
         assert found["schema"] == 1
         return list(found["cas"]), found["shared"]
 
@@ -117,10 +117,10 @@ def test_a_member_remembers_what_bucket_and_ledger_have_lost(zk: Cluster) -> Non
 
 def test_an_older_list_brings_no_revoked_certificate_back(zk: Cluster) -> None:
     zk.issue("stolen")
-    older = clients.read(zk.store, zk.name)._replace(shared=True, etag="")
+    older = client_trust.read_trust_list(zk.store, zk.name)._replace(accepts_shared_certificate=True, etag="")
     zk.revoke("stolen")
     zk.lose_list()
-    clients.write(zk.store, zk.name, older)
+    client_trust.write_trust_list(zk.store, zk.name, older)
     assert "had a revoked certificate" in zk.first.tls.prepare_for_stage(None)
     assert trusted(zk.first) == ONLY_KAFKA and zk.in_bucket() == (["kafka"], False)
 
@@ -137,14 +137,17 @@ def test_a_member_reads_only_the_new_pages(zk: Cluster, monkeypatch: pytest.Monk
 @pytest.mark.parametrize("lost", [(1, 2, 3, 4), (3,), (4,)])
 def test_a_revocation_in_the_place_of_lost_pages_is_seen_and_they_are_mended(zk: Cluster, lost: tuple[int, ...]) -> None:
     zk.first.tls.prepare_for_stage(None)
-    older, words = clients.read(zk.store, zk.name)._replace(etag=""), ledger.read(zk.store, zk.name).words
+    older, words = (
+        client_trust.read_trust_list(zk.store, zk.name)._replace(etag=""),
+        client_ledger.read_ledger(zk.store, zk.name).entries,
+    )
     zk.region.client("ssm").delete_parameters(Names=[f"/zkboot/{zk.name}/clients/ledger.{page}" for page in lost])
     zk.revoke("kafka")
     zk.first.tls.prepare_for_stage(None)
     zk.lose_list()
-    clients.write(zk.store, zk.name, older)
+    client_trust.write_trust_list(zk.store, zk.name, older)
     zk.first.tls.prepare_for_stage(None)
-    assert trusted(zk.first) == ["members"] and words < ledger.read(zk.store, zk.name).words
+    assert trusted(zk.first) == ["members"] and words < client_ledger.read_ledger(zk.store, zk.name).entries
 
 
 def test_issue_keeps_a_certificate_unless_it_was_revoked(zk: Cluster) -> None:
@@ -156,7 +159,9 @@ def test_issue_keeps_a_certificate_unless_it_was_revoked(zk: Cluster) -> None:
     zk.lose_ledger()
     assert zk.issue("kafka") == file
     zk.revoke("kafka")
-    zk.store.create_secret(clients.parameter_of(zk.name, "kafka"), file)  # SSM may still answer with what was deleted
+    zk.store.create_secret(
+        client_trust.build_client_parameter_name(zk.name, "kafka"), file
+    )  # SSM may still answer with what was deleted
     assert zk.issue("kafka") != file
 
 
@@ -166,7 +171,7 @@ def test_without_list_and_ledger_nothing_changes(zk: Cluster, monkeypatch: pytes
 
     zk.first.tls.prepare_for_stage(None)
     zk.lose_list()
-    monkeypatch.setattr(ledger, "read", denied)
+    monkeypatch.setattr(client_ledger, "read_ledger", denied)
     assert "stays in use" in zk.first.tls.prepare_for_stage(None) and trusted(zk.first) == ONLY_KAFKA
     for needs_it in (zk.new_member, lambda: operator.listed(zk.store, zk.name), lambda: zk.issue("solr")):
         with pytest.raises(UnknownFact, match="AccessDenied"):
@@ -189,5 +194,5 @@ def test_two_writers_of_the_ledger_lose_no_word() -> None:
     ssm: Any = Ssm()
     many = {f"a-long-name-of-an-application-{number}" for number in range(200)}
     for words in (many, {"kafka"}):
-        ledger.add(ssm, "orders", ledger.Ledger(), words)
-    assert ledger.read(ssm, "orders")[:2] == (many | {"kafka"}, 3) and max(map(len, ssm.held.values())) <= 4096
+        client_ledger.append_entries(ssm, "orders", client_ledger.Ledger(), words)
+    assert client_ledger.read_ledger(ssm, "orders")[:2] == (many | {"kafka"}, 3) and max(map(len, ssm.held.values())) <= 4096

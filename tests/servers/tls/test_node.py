@@ -12,7 +12,7 @@ from tests.servers.tls.node import DAY, NOW, Machine, Ssm
 from zkboot.errors import UnknownFact
 from zkboot.loop.unknown_facts import read_or_unknown
 from zkboot.model import Configuration, Server, TlsStage
-from zkboot.tls import authority, parameters
+from zkboot.tls import authority, ca_parameters
 from zkboot.zookeeper.config import dynamic_config, tls_files
 
 
@@ -42,7 +42,9 @@ def test_it_names_the_node_and_is_the_servers_alone_to_read(node: Machine) -> No
 
 
 def test_the_authorities_keys_are_in_the_parameter_alone(node: Machine, ssm: Ssm, tmp_path: Path) -> None:
-    keys = [block for block in parameters.BLOCK.finditer(ssm.held["/zkboot/orders/ca"]) if block[1] == "PRIVATE KEY"]
+    keys = [
+        block for block in ca_parameters.PEM_BLOCK_PATTERN.finditer(ssm.held["/zkboot/orders/ca"]) if block[1] == "PRIVATE KEY"
+    ]
     written = "".join(path.read_text() for path in tmp_path.rglob("*") if path.is_file())
     assert len(keys) == 2 and not any(key.group().strip() in written for key in keys)
     assert len(ssm.held["/zkboot/orders/ca"]) * 2 < 4096, "with a successor it still fits into a parameter"
@@ -94,7 +96,7 @@ def test_a_new_node_that_stopped_before_its_first_start_connects_with_the_member
     """Its disk is built, so zoo.cfg names the configuration already. With `required`, no member answers in plain text."""
     Machine(tmp_path, ssm, "10.0.0.1").tls.prepare_for_stage(TlsStage.TLS_ONLY)
     node = Machine(tmp_path, ssm, "10.0.0.2")
-    node.tls._of_newcomer = lambda: TlsStage.TLS_ONLY  # type: ignore[method-assign]
+    node.tls._choose_stage_for_joining = lambda: TlsStage.TLS_ONLY  # type: ignore[method-assign]
     node.conf.mkdir()
     dynamic_config.write_committed(str(node.conf), Configuration(1, (Server(1, "10.0.0.1"),)))
     assert node.tls.client_options()["use_ssl"]
@@ -106,7 +108,7 @@ def test_a_new_node_makes_no_authorities_beside_members_that_use_the_lost_ones(n
     """The members would follow the new CAs, and no client would trust them."""
     ssm.held.clear()
     new = Machine(tmp_path, ssm, "10.0.0.2")
-    new.tls._of_newcomer = lambda: TlsStage.TLS_ONLY  # type: ignore[method-assign]
+    new.tls._choose_stage_for_joining = lambda: TlsStage.TLS_ONLY  # type: ignore[method-assign]
     with pytest.raises(UnknownFact, match=r"/zkboot/orders/ca is missing.*put its value back"):
         new.tls.client_options()
     assert not ssm.held
@@ -132,9 +134,9 @@ def test_a_level_outlives_a_start_that_knows_no_record(node: Machine) -> None:
 )
 def test_a_parameter_that_is_wrong_is_told_and_nothing_changes(node: Machine, ssm: Ssm, value: str | None, says: str) -> None:
     before, name = node.file("node.pem"), "/zkboot/orders/ca"
-    blocks = [block.group() for block in parameters.BLOCK.finditer(ssm.held[name])]
+    blocks = [block.group() for block in ca_parameters.PEM_BLOCK_PATTERN.finditer(ssm.held[name])]
     wrong = {
-        "other": parameters.to_text(parameters.new("other", NOW)),
+        "other": ca_parameters.serialize_cas(ca_parameters.create_cluster_cas("other", NOW)),
         "half": "".join(blocks[:2]),
         "swapped": "".join((blocks[0], blocks[3], blocks[2], blocks[1])),
     }
@@ -149,7 +151,7 @@ def test_an_operator_is_told_in_time_that_the_authorities_end(node: Machine, ssm
     """The renewal of the CAs takes 60 days. Then the figure and its alarm tell it, too."""
     seen = {}
     for left in (100, 70, 0):
-        node.time = NOW + (authority.AUTHORITY_DAYS - left) * DAY
+        node.time = NOW + (authority.CA_VALIDITY_DAYS - left) * DAY
         seen[left] = (
             str(read_or_unknown(lambda: node.tls.prepare_for_stage(None))),
             tls_files.days_until_expiry(str(node.conf), node.time),
@@ -160,14 +162,14 @@ def test_an_operator_is_told_in_time_that_the_authorities_end(node: Machine, ssm
 
 
 def test_a_new_authority_is_trusted_first_then_used_then_the_old_one_forgotten(node: Machine, ssm: Ssm) -> None:
-    old, new = (parameters.new("orders", at) for at in (NOW, NOW + DAY))
-    ssm.held["/zkboot/orders/ca"] = parameters.to_text(parameters.Authorities(old.known + new.known))
+    old, new = (ca_parameters.create_cluster_cas("orders", at) for at in (NOW, NOW + DAY))
+    ssm.held["/zkboot/orders/ca"] = ca_parameters.serialize_cas(ca_parameters.ClusterCas(old.cas + new.cas))
     node.time = NOW + DAY
     seen = []
     for _ in range(66):
         node.tls.prepare_for_stage(None)
-        trusts = [authority.pem in node.file("members.pem") for authority in (old.known[0], new.known[0])]
-        shows = next(i for i, a in enumerate((old, new)) if a.known[0].pem in node.file("node.pem"))
+        trusts = [authority.certificate_pem in node.file("members.pem") for authority in (old.cas[0], new.cas[0])]
+        shows = next(i for i, a in enumerate((old, new)) if a.cas[0].certificate_pem in node.file("node.pem"))
         if seen[-1:] != [(trusts, shows)]:
             seen.append((trusts, shows))
         node.time += DAY

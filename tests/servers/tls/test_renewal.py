@@ -7,21 +7,21 @@ import pytest
 from zkboot.cli import parser
 from zkboot.errors import EXIT_USAGE
 from zkboot.operator.renewal import next_step
-from zkboot.tls import parameters
-from zkboot.tls.parameters import CLIENTS, MEMBERS, Authorities
+from zkboot.tls import ca_parameters
+from zkboot.tls.ca_parameters import CLIENT_CA_PURPOSE, MEMBER_CA_PURPOSE, ClusterCas
 
 HOUR, DAY = 3600.0, 86_400.0
 NOW = 1_800_000_000.0
 
 
 def test_members_come_first_then_the_clients_then_nothing_until_the_old_ones_are_over() -> None:
-    known = parameters.new("orders", NOW)
-    client = parameters.client_file(known, NOW)
+    known = ca_parameters.create_cluster_cas("orders", NOW)
+    client = ca_parameters.issue_client_bundle(known, NOW)
     said = []
     for at in (NOW + DAY, NOW + DAY + HOUR / 2, NOW + DAY + 2 * HOUR, NOW + 3 * DAY, NOW + 70 * DAY):
         step = next_step("orders", known, client, at)
         said.append((step.authorities is not None, step.client is not None, step.said.partition(":")[0]))
-        known = parameters.of_text(step.authorities, "orders", "ca") if step.authorities else known
+        known = ca_parameters.parse_cas(step.authorities, "orders", "ca") if step.authorities else known
         client = step.client or client
     assert said == [
         (True, False, "there are new CAs, and members use them within an hour"),
@@ -30,19 +30,21 @@ def test_members_come_first_then_the_clients_then_nothing_until_the_old_ones_are
         (False, False, "nothing is left to do"),
         (True, False, "there are new CAs, and members use them within an hour"),
     ]
-    assert len(known.of(MEMBERS)) == len(known.of(CLIENTS)) == 2, "the first ones are forgotten"
+    assert len(known.filter_by_purpose(MEMBER_CA_PURPOSE)) == len(known.filter_by_purpose(CLIENT_CA_PURPOSE)) == 2, (
+        "the first ones are forgotten"
+    )
 
 
 def test_what_a_client_shows_is_trusted_at_each_moment() -> None:
     """A client may fetch its new file at once or on the last day."""
-    first = parameters.new("orders", NOW)
-    both = Authorities(first.known + parameters.new("orders", NOW + DAY).known)
-    for whose in (MEMBERS, CLIENTS):
+    first = ca_parameters.create_cluster_cas("orders", NOW)
+    both = ClusterCas(first.cas + ca_parameters.create_cluster_cas("orders", NOW + DAY).cas)
+    for whose in (MEMBER_CA_PURPOSE, CLIENT_CA_PURPOSE):
         for hours in range(24, 24 * 70):
             at = NOW + hours * HOUR
-            assert both.signing(whose, at) in both.trusted(whose, at)
-        assert first.of(whose)[0] in both.trusted(whose, NOW + 60 * DAY)
-        assert first.of(whose)[0] not in both.trusted(whose, NOW + 62 * DAY)
+            assert both.choose_signing_ca(whose, at) in both.list_trusted_cas(whose, at)
+        assert first.filter_by_purpose(whose)[0] in both.list_trusted_cas(whose, NOW + 60 * DAY)
+        assert first.filter_by_purpose(whose)[0] not in both.list_trusted_cas(whose, NOW + 62 * DAY)
 
 
 def test_lost_authorities_are_made_anew() -> None:
@@ -54,7 +56,7 @@ def test_a_mistyped_cluster_gets_no_authorities(monkeypatch: pytest.MonkeyPatch,
     ssm = MagicMock()
     ssm.exceptions.ParameterNotFound = LookupError
     ssm.get_parameter.side_effect = LookupError
-    monkeypatch.setattr("zkboot.aws.session.Clients.client", lambda self, service: ssm)
+    monkeypatch.setattr("zkboot.aws.session.ClientCache.get_client", lambda self, service: ssm)
     assert parser.run(["authority", "renew", "--cluster", "ordres", "--region", "eu-west-1"]) == EXIT_USAGE
     assert "no cluster ordres has started in this region" in capsys.readouterr().err
     ssm.put_parameter.assert_not_called()

@@ -24,7 +24,7 @@ from tests.lab.story import LONG, have_it_look, record
 from tests.lab.tls import CONFIRM, ELECTION_PORT, authorities, done, password, presents
 from tests.servers.tls.clients import fetched, gets_in, passage
 from zkboot.remote import waiting
-from zkboot.tls.parameters import MEMBERS
+from zkboot.tls.ca_parameters import MEMBER_CA_PURPOSE
 
 WAIT = ("status", "--wait", "--timeout", "5m")
 SASL = f"/zkboot/{CLUSTER}/sasl"
@@ -222,7 +222,7 @@ def test_a_follower_ends_the_stolen_cas_although_the_leader_was_first(monkeypatc
         follower.freeze_zkboot()
         zk.region.client("ssm").delete_parameter(Name=f"/zkboot/{CLUSTER}/ca")
         done("authority", "renew")
-        new_ca = authorities(zk).of(MEMBERS)[0]
+        new_ca = authorities(zk).filter_by_purpose(MEMBER_CA_PURPOSE)[0]
         have_it_look(leader)
         zk.wait_until(lambda: presents(leader, new_ca), "the leader has the new CAs", LONG)
         assert gets_in(zk, stolen, follower.address)

@@ -11,8 +11,8 @@ from tests.servers.tls.node import Machine, Ssm
 from zkboot.errors import SettingsError, UnknownFact
 from zkboot.model import TlsStage
 from zkboot.settings import loading
-from zkboot.settings.sasl_properties import JAAS
-from zkboot.tls.problems import find_auth_problem
+from zkboot.settings.sasl_properties import JAAS_CONFIG_PROPERTY
+from zkboot.tls.auth_problems import find_auth_problem
 
 SASL, CA, SUPER = (f"/zkboot/orders/{name}" for name in ("sasl", "ca", "super"))
 PASSWORDS = 'Server { org.apache.zookeeper.server.auth.DigestLoginModule required user_kafka="1"; };'
@@ -102,12 +102,14 @@ def test_a_jaas_file_with_which_nobody_can_log_in_is_reported(
     tmp_path: Path, ssm: Ssm, text: str, level: TlsStage, extra: dict[str, Any], problem: str
 ) -> None:
     (jaas := tmp_path / "own.conf").write_text(text)
-    reported = find_auth_problem(serving_member(tmp_path, ssm, level, jvm_flags=(f"-D{JAAS}={jaas}",), extra=extra).settings)
+    reported = find_auth_problem(
+        serving_member(tmp_path, ssm, level, jvm_flags=(f"-D{JAAS_CONFIG_PROPERTY}={jaas}",), extra=extra).settings
+    )
     assert problem in reported and bool(problem) == bool(reported)
 
 
 def test_a_jaas_file_whose_logins_do_not_count_is_a_warning(tmp_path: Path, ssm: Ssm) -> None:
-    member = serving_member(tmp_path, ssm, tls="required", sasl="off", jvm_flags=(f"-D{JAAS}=/etc/own.conf",))
+    member = serving_member(tmp_path, ssm, tls="required", sasl="off", jvm_flags=(f"-D{JAAS_CONFIG_PROPERTY}=/etc/own.conf",))
     assert 'set zookeeper.sasl = "on"' in member.tls.refresh_secrets()
 
 
@@ -122,6 +124,6 @@ def test_a_jaas_file_whose_logins_do_not_count_is_a_warning(tmp_path: Path, ssm:
 )
 def test_settings_that_refuse_every_password_are_refused(blocker: dict[str, str]) -> None:
     given = {"cluster": "orders", "aws.bucket": "bucket"} | blocker
-    loading.load(None, given)
+    loading.load_settings(None, given)
     with pytest.raises(SettingsError, match="no login with a password works"):
-        loading.load(None, given | {"zookeeper.sasl": "on"})
+        loading.load_settings(None, given | {"zookeeper.sasl": "on"})

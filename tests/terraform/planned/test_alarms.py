@@ -14,8 +14,8 @@ WELL = {"Halted": 0, "Impaired": 0, "StreamStalled": 0, "DiskUsed": 10, "Certifi
 )
 def test_an_alarm_about_one_member_does_not_flap(name: str, bad: float, turn: int) -> None:
     alarm = alarms()[name]
-    minutes: list[list[Document]] = [[metrics.document("zk", "i-well", 0, WELL, {})] for _ in range(120)]
+    minutes: list[list[Document]] = [[metrics.build_emf_document("zk", "i-well", 0, WELL, {})] for _ in range(120)]
     for second in range(0, 90 * 60, turn):
-        minutes[second // 60].append(metrics.document("zk", "i-ill", second, WELL | {alarm.metric: bad}, {}))
+        minutes[second // 60].append(metrics.build_emf_document("zk", "i-ill", second, WELL | {alarm.metric: bad}, {}))
     assert all(alarm.rings("zk", minutes[:now]) for now in range(30, 90))
     assert not alarm.rings("zk", minutes[:97])

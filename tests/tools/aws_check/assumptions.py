@@ -134,7 +134,7 @@ def figures(scene: Scene) -> tuple[str, bool]:
     told = scene.cloudwatch.get_metric_statistics(
         Namespace=metrics.NAMESPACE,
         MetricName="Quorum",
-        Dimensions=[{"Name": metrics.DIMENSION, "Value": scene.stack.name}],
+        Dimensions=[{"Name": metrics.CLUSTER_DIMENSION, "Value": scene.stack.name}],
         StartTime=now - timedelta(hours=2),
         EndTime=now + timedelta(minutes=1),
         Period=60,

@@ -16,7 +16,7 @@ from tests.lab.aws import CLUSTER, IDLE, Node, node_of
 from tests.lab.iam import ACCOUNT, PARTITION
 from tests.lab.region import BUCKET, Region
 from zkboot.aws import credentials
-from zkboot.aws.session import clients
+from zkboot.aws.session import get_shared_clients
 from zkboot.model import (
     Claim,
     ClusterIdentity,
@@ -143,8 +143,8 @@ class Ensemble:
     """An ensemble with `size` members. This node is the first. The record and the reports are in the bucket."""
 
     def __init__(self, region: Region, size: int) -> None:
-        clients.cache_clear()  # the next region uses the same addresses with other credentials
-        credentials.forget()
+        get_shared_clients.cache_clear()  # the next region uses the same addresses with other credentials
+        credentials.clear_credentials_cache()
         group = region.group(size, name="zk", cluster=CLUSTER, command=IDLE, heartbeat_timeout=3600, max_size=size, hooks=False)
         region.wait_until(lambda: len(group.asg.instance_states) == size, "the group has its instances", 120)
         self.node: Node = node_of(region, group, next(iter(group.machines.values())), {})

@@ -11,7 +11,7 @@ from tests.tools.bench import hand
 from tests.tools.bench.figures import Figure, Figures, Step
 from zkboot.model import TlsStage
 from zkboot.settings import tls_properties
-from zkboot.tls import authority, parameters
+from zkboot.tls import authority, ca_parameters
 from zkboot.zookeeper.config import tls_files
 from zkboot.zookeeper.process.jvm import TLS_STARTUP_FLAGS
 
@@ -82,19 +82,24 @@ def start(*servers: hand.Server) -> None:
 def certify(servers: list[hand.Server]) -> Mapping[str, Any]:
     """Make the servers' certificates, as nodes do for themselves. Returns the options that a client needs."""
     now = time.time()
-    authorities = parameters.new("bench", now)
-    signing, bundle = authorities.signing(parameters.MEMBERS, now), parameters.bundle(authorities.known)
+    authorities = ca_parameters.create_cluster_cas("bench", now)
+    signing, bundle = (
+        authorities.choose_signing_ca(ca_parameters.MEMBER_CA_PURPOSE, now),
+        ca_parameters.concatenate_ca_certificates(authorities.cas),
+    )
     for server in servers:
         conf = conf_of(server)
-        signed = authority.sign(signing, "member", (server.address, "127.0.0.1"), now, 30)
+        signed = authority.issue_certificate(signing, "member", (server.address, "127.0.0.1"), now, 30)
         tls_files.write_files(
-            str(conf), tls_files.TlsState(TlsStage.TLS_ONLY, signed.ends), tls_files.PemFiles(signed.pem, signing.pem, bundle)
+            str(conf),
+            tls_files.TlsState(TlsStage.TLS_ONLY, signed.expires_at),
+            tls_files.PemFiles(signed.pem, signing.certificate_pem, bundle),
         )
-        lines = tls_properties.lines(TlsStage.TLS_ONLY, tls_files.folder_path(str(conf)), required=False)
+        lines = tls_properties.build_properties(TlsStage.TLS_ONLY, tls_files.folder_path(str(conf)), required=False)
         server.zookeeper["jvm_flags"] = (*TLS_STARTUP_FLAGS, *server.zookeeper["jvm_flags"])
         server.more = "".join(f"{key}={value}\n" for key, value in lines.items())
     file = servers[0].folder.parent / "client.pem"
-    file.write_text(parameters.client_file(authorities, now))
+    file.write_text(ca_parameters.issue_client_bundle(authorities, now))
     return {"use_ssl": True, "ca": str(file), "certfile": str(file), "keyfile": str(file)}
 
 

@@ -25,7 +25,12 @@ MEMORY = 7700 * sizing.MIB  # of an m7i.large
 # Seconds for each sample. The first ones do not count: after 20 s on two cores, compilers still took half of the CPU time.
 WARMING, AT_FULL_SPEED, AT_RATE = 12, 9, 7
 RATE = 3000  # requests a second
-OF_ZOOKEEPER = {"tick_time": 2000, "sync_limit": 5, "heap": sizing.heap(MEMORY), "jvm_flags": ()}  # ticks as in zoo_sample.cfg
+OF_ZOOKEEPER = {
+    "tick_time": 2000,
+    "sync_limit": 5,
+    "heap": sizing.compute_heap_size(MEMORY),
+    "jvm_flags": (),
+}  # ticks as in zoo_sample.cfg
 
 
 WHAT = {
@@ -55,7 +60,7 @@ def measure(snapshot: Path, znodes: int, by_zkboot: bool, samples: int, step: St
     rows, whose = tables.rows(znodes), "zkboot's defaults" if by_zkboot else "ZooKeeper's defaults"
     with hand.servers(1, 2, 3, changes={"zookeeper": OF_ZOOKEEPER}) as three:
         for server in three:
-            server.more = f"initLimit={sizing.init_limit(snapshot.stat().st_size, 2000)}\n"
+            server.more = f"initLimit={sizing.compute_init_limit(snapshot.stat().st_size, 2000)}\n"
             server.prepare([other.line() for other in three], dynamic=True)
             (data := server.folder / "data/version-2").mkdir()
             os.link(snapshot, data / snapshot.name)
@@ -82,7 +87,10 @@ def configure(three: list[hand.Server], size: int, znodes: int) -> None:
         conf, data, home = tls.conf_of(server), server.folder / "data", zookeeper_home()
         node = Node(str(conf), str(data), service="process", zookeeper_home=str(home), run_dir=str(server.folder))
         settings = Settings("bench", Aws("bucket"), node, zookeeper=Zookeeper(shared_archive=server.archive))
-        init_limit, digest = sizing.init_limit(size, settings.zookeeper.tick_time), zoo_cfg.compute_super_digest(hand.PASSWORD)
+        init_limit, digest = (
+            sizing.compute_init_limit(size, settings.zookeeper.tick_time),
+            zoo_cfg.compute_super_digest(hand.PASSWORD),
+        )
         text = zoo_cfg.render_zoo_cfg(settings, init_limit, digest, f"{server.folder}/zoo.cfg.dynamic", znodes)
         Path(dynamic_config.zoo_cfg_path(str(server.folder))).write_text(text)
         arguments = jvm.build_arguments(settings, MEMORY)

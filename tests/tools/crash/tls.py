@@ -8,7 +8,7 @@ from tests.lab.settings import merged
 from tests.lab.story import between_turns, every_write_kept, have_it_look
 from tests.lab.tls import authorities, client_file, has_switched, presents
 from tests.tools.crash.scene import Scene
-from zkboot.tls.parameters import MEMBERS
+from zkboot.tls.ca_parameters import MEMBER_CA_PURPOSE
 
 DAY = 86_400.0
 
@@ -17,7 +17,7 @@ def a_certificate_is_renewed(scene: Scene) -> None:
     """Renew the certificate of a member whose certificate ends tomorrow. In the end, its server must use the new one."""
     member = scene.zk.followers()[0]
     folder = member.root / "etc/zookeeper/tls"
-    before, signer = (folder / "node.pem").read_text(), authorities(scene.zk).of(MEMBERS)[0]
+    before, signer = (folder / "node.pem").read_text(), authorities(scene.zk).filter_by_purpose(MEMBER_CA_PURPOSE)[0]
     scene.arm(member)
     with between_turns(member):
         held = json.loads((folder / "held.json").read_text())

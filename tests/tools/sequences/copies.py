@@ -19,7 +19,7 @@ from tests.tools.sequences import foreign
 from tests.tools.sequences.events import COPY, NO_COPY, End, Struck, at_once, empty_bucket, event, lose, to_zero
 from tests.tools.sequences.model import LAST_SECONDS
 from tests.tools.sequences.scene import CLIENTS_STAY, CONFIRM, LONG, Command, Scene, Stream, Wrong, has_halted
-from zkboot.aws.imds import OBSERVERS
+from zkboot.aws.imds import OBSERVER_GROUP_SUFFIX
 
 MOVES = ("move", "region-lost", "move-back")
 OWN, PLAIN = "zkboot-lab-there", "zkboot-lab-copies"  # buckets in the other region
@@ -172,7 +172,7 @@ def go_there(scene: Scene, *more: str) -> End:
 def move_back(scene: Scene, struck: Struck) -> End:
     """The old region returns, and takes the data of the new one, whose instances are shut down."""
     home = scene.region.groups[f"{REGION}-{CLUSTER}"]
-    observers = scene.region.groups.get(f"{REGION}-{CLUSTER}{OBSERVERS}")
+    observers = scene.region.groups.get(f"{REGION}-{CLUSTER}{OBSERVER_GROUP_SUFFIX}")
     scene.writer.rest()
     scene.excuse(0.0 if scene.was_whole else scene.copy_stream.may_lack())
     to_zero(scene, scene.zk)

@@ -25,7 +25,7 @@ from tests.tools.sequences.events import EVENTS
 from tests.tools.sequences.operator import Advice, NothingIsLeft, back_up, replace_wrong_members, settle
 from tests.tools.sequences.remembered import Remembered
 from tests.tools.sequences.scene import LONG, ROLES, Scene, Wrong
-from zkboot.aws.imds import OBSERVERS
+from zkboot.aws.imds import OBSERVER_GROUP_SUFFIX
 
 SETTINGS = {
     "zookeeper": {"tick_time": 500, "max_session_timeout": SESSION},
@@ -105,7 +105,7 @@ def staged(sequence: Sequence) -> Iterator[Scene]:
         zk = region.cluster(0, environment=lambda _: environment, **plan)
         with closing(Scene(zk, sequence.size, random.Random(sequence.seed), environment)) as scene:
             if "observers" in sequence.words:
-                scene.observers = region.group(0, **zk.plan._replace(name=CLUSTER + OBSERVERS)._asdict())
+                scene.observers = region.group(0, **zk.plan._replace(name=CLUSTER + OBSERVER_GROUP_SUFFIX)._asdict())
             check = region.autoscaling._check_health
             in_standby = lambda state: state.instance.id in {one.instance_id for one in list(scene.parked)}  # noqa: E731
             patch.setattr(region.autoscaling, "_check_health", lambda state: None if in_standby(state) else check(state))

@@ -13,7 +13,7 @@ from jsonschema import Draft202012Validator
 from tests.lab.schema import CLOSED, SCHEMA, checked
 from tests.lab.situation import CONFIGURATION, DATA, FIGURES, IDENTITY, RECORD, SERVING, TURN
 from zkboot.__main__ import main
-from zkboot.aws.logs import StoredEvent
+from zkboot.aws.cloudwatch_logs import StoredLogEvent
 from zkboot.cli import log_search, output
 from zkboot.cli.status import Next, Status, Stream
 from zkboot.loop.pause import Pause
@@ -93,7 +93,7 @@ def test_commands_that_need_no_ensemble(command: str, kind: str, tmp_path: Path,
 
 
 def test_a_log_message() -> None:
-    assert checked(log_search.as_json(StoredEvent("1", "i-1/zookeeper", 0, "two\nlines")), "log", CLOSED)
+    assert checked(log_search.as_json(StoredLogEvent("1", "i-1/zookeeper", 0, "two\nlines")), "log", CLOSED)
 
 
 def test_the_page_names_each_kind_of_line_with_keys_that_it_has() -> None:

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from zkboot.backup import age_file
-from zkboot.host.clock import NodeClock
-from zkboot.monitoring import figures
+from zkboot.host.clock import SystemClock
+from zkboot.monitoring import metrics_collector
 from zkboot.settings.keys import Aws, Backup, Node, Settings, Timing, Zookeeper
 from zkboot.stream import upload_progress
 
@@ -20,10 +20,12 @@ LEADER = {"zk_server_state": "leader", "zk_quorum_size": "3", "zk_synced_followe
 def measured(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
     def measure(notes: dict[str, Any], quorum: bool | None = True, backup: Backup | None = None, **answer: str) -> dict[str, Any]:
         (tmp_path / "state.json").write_text(json.dumps(notes))
-        monkeypatch.setattr(figures, "_ask_own", lambda *_: LEADER | answer)
+        monkeypatch.setattr(metrics_collector, "_query_local_mntr", lambda *_: LEADER | answer)
         node = Node(**dict.fromkeys(("conf_dir", "data_dir", "state_dir", "run_dir"), str(tmp_path)))
         settings = Settings("orders", Aws("orders"), node=node, zookeeper=Zookeeper(heap="1g"), backup=backup or Backup())
-        return dict(figures.measure(settings, figures.HEALTHY._replace(quorum=quorum), "127.0.0.1"))
+        return dict(
+            metrics_collector.collect_metrics(settings, metrics_collector.HEALTHY_OUTCOME._replace(quorum=quorum), "127.0.0.1")
+        )
 
     return measure
 
@@ -52,7 +54,7 @@ def test_a_million_small_znodes_fill_much_of_a_small_heap(measured: Any) -> None
 
 
 def test_a_voter_whose_stream_stands_still(measured: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(NodeClock, "monotonic", lambda clock: 1000.0)
+    monkeypatch.setattr(SystemClock, "monotonic", lambda clock: 1000.0)
     assert measured({}, zk_uptime="301000").items() >= {"StreamAge": 1000, "StreamStalled": 1}.items(), "nothing since the boot"
     assert measured({}, zk_uptime="299000")["StreamStalled"] == 0, "it had nothing to send before it served"
     assert "StreamStalled" not in measured({}, zk_uptime="301000", zk_server_state="observer")

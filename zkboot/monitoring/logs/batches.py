@@ -3,61 +3,61 @@
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
-LARGEST_BATCH = 1_048_576  # all messages in UTF-8, plus the overhead of each event
-OVERHEAD = 26
-MOST_EVENTS = 10_000
-LONGEST_SPAN = 24 * 3600 * 1000  # from the first event of a batch to the last
-LARGEST_EVENT = 1_000_000  # including the overhead; the API reference says "1 MB"
-CUT = " [cut: {} bytes in all]"
+MAX_BATCH_BYTES = 1_048_576  # all messages in UTF-8, plus the overhead of each event
+EVENT_OVERHEAD_BYTES = 26
+MAX_BATCH_EVENTS = 10_000
+MAX_BATCH_SPAN_MS = 24 * 3600 * 1000  # from the first event of a batch to the last
+MAX_EVENT_BYTES = 1_000_000  # including the overhead; the API reference says "1 MB"
+TRUNCATION_SUFFIX = " [cut: {} bytes in all]"
 
 
-class Event(NamedTuple):
+class LogEvent(NamedTuple):
     """A log event. `timestamp_ms` is in milliseconds since 1970."""
 
-    time: int
+    timestamp_ms: int
     message: str
 
     @property
-    def size(self) -> int:
-        return len(self.message.encode()) + OVERHEAD
+    def size_bytes(self) -> int:
+        return len(self.message.encode()) + EVENT_OVERHEAD_BYTES
 
 
-def event(time: int, message: str) -> Event | None:
+def build_log_event(timestamp_ms: int, message: str) -> LogEvent | None:
     """Build an event that CloudWatch Logs accepts, or return None if the message is blank."""
     # Bytes that are not UTF-8 were already replaced. Lone surrogates cannot be encoded, so they are replaced here.
-    clean = message.encode(errors="replace").decode()
-    return Event(time, _cut(clean)) if clean.strip() else None
+    sanitized = message.encode(errors="replace").decode()
+    return LogEvent(timestamp_ms, _truncate_message(sanitized)) if sanitized.strip() else None
 
 
-def not_ahead(batch: Iterable[Event], now: int) -> tuple[Event, ...]:
+def clamp_future_timestamps(batch: Iterable[LogEvent], now_ms: int) -> tuple[LogEvent, ...]:
     """Return the batch with each future timestamp replaced by `now_ms`.
 
     Such events were logged before the machine's clock was set back. CloudWatch refuses events that are more than two hours in the
     future.
     """
-    return tuple(each._replace(time=min(each.time, now)) for each in batch)
+    return tuple(log_event._replace(timestamp_ms=min(log_event.timestamp_ms, now_ms)) for log_event in batch)
 
 
-def batches(events: Iterable[Event]) -> Iterator[tuple[Event, ...]]:
+def split_into_batches(events: Iterable[LogEvent]) -> Iterator[tuple[LogEvent, ...]]:
     """Divide the events into batches within the limits, in chronological order. Events with the same time keep their order."""
-    batch: list[Event] = []
-    size = 0
-    for each in sorted(events, key=lambda e: e.time):
-        full = len(batch) == MOST_EVENTS or size + each.size > LARGEST_BATCH
-        if batch and (full or each.time - batch[0].time >= LONGEST_SPAN):
+    batch: list[LogEvent] = []
+    batch_bytes = 0
+    for log_event in sorted(events, key=lambda e: e.timestamp_ms):
+        is_full = len(batch) == MAX_BATCH_EVENTS or batch_bytes + log_event.size_bytes > MAX_BATCH_BYTES
+        if batch and (is_full or log_event.timestamp_ms - batch[0].timestamp_ms >= MAX_BATCH_SPAN_MS):
             yield tuple(batch)
             batch = []
-            size = 0
-        batch.append(each)
-        size += each.size
+            batch_bytes = 0
+        batch.append(log_event)
+        batch_bytes += log_event.size_bytes
     if batch:
         yield tuple(batch)
 
 
-def _cut(message: str) -> str:
+def _truncate_message(message: str) -> str:
     encoded = message.encode()
-    room = LARGEST_EVENT - OVERHEAD
-    if len(encoded) <= room:
+    max_bytes = MAX_EVENT_BYTES - EVENT_OVERHEAD_BYTES
+    if len(encoded) <= max_bytes:
         return message
-    mark = CUT.format(len(encoded))
-    return encoded[: room - len(mark)].decode(errors="ignore") + mark
+    suffix = TRUNCATION_SUFFIX.format(len(encoded))
+    return encoded[: max_bytes - len(suffix)].decode(errors="ignore") + suffix

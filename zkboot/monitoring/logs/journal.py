@@ -12,21 +12,21 @@ from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
 from zkboot.errors import ZkbootError
-from zkboot.monitoring import figures
+from zkboot.monitoring import metrics_collector
 
-METRICS = "metrics"  # operators do not read this stream line by line
-KERNEL = "kernel"
-SYSTEM = "system"
-OURS = ("zkboot-", "zookeeper", "cloud-")  # all entries of these units are sent
+METRICS_STREAM = "metrics"  # operators do not read this stream line by line
+KERNEL_STREAM = "kernel"
+SYSTEM_STREAM = "system"
+SHIPPED_UNIT_PREFIXES = ("zkboot-", "zookeeper", "cloud-")  # all entries of these units are sent
 # These are priorities of syslog(3): a lower number is more severe.
-WARNING = 4
-NOTICE = 5
-INFO = 6
-FIELDS = ("MESSAGE", "PRIORITY", "SYSLOG_IDENTIFIER", "UNIT", "_SYSTEMD_UNIT", "_TRANSPORT", "_PID")
-PIECE = 1 << 16
+WARNING_PRIORITY = 4
+NOTICE_PRIORITY = 5
+INFO_PRIORITY = 6
+OUTPUT_FIELDS = ("MESSAGE", "PRIORITY", "SYSLOG_IDENTIFIER", "UNIT", "_SYSTEMD_UNIT", "_TRANSPORT", "_PID")
+CHUNK_BYTES = 1 << 16
 
 
-class Place(NamedTuple):
+class JournalPosition(NamedTuple):
     """The position in the journal at which reading continues. The fields' names are the keys of the position file.
 
     `cursor` names an entry. `number` is the entry's sequence number: since systemd 254, journald numbers all entries that it ever
@@ -38,60 +38,62 @@ class Place(NamedTuple):
     numbers: str = ""  # the id of the sequence that `number` belongs to (__SEQNUM_ID)
 
 
-class Entry(NamedTuple):
+class JournalEntry(NamedTuple):
     """An entry of the journal. `stream` is "" if the entry is not sent. `timestamp_ms` is in milliseconds since 1970."""
 
-    place: Place
+    position: JournalPosition
     stream: str
-    time: int
+    timestamp_ms: int
     message: str
 
 
-def stream_of(fields: Mapping[str, Any]) -> str:
+def choose_log_stream(fields: Mapping[str, Any]) -> str:
     """Return the name of the log stream for an entry, or "" if the entry is not sent.
 
     These entries are sent: all entries of zkboot, the server and cloud-init, systemd's notices about them, and the warnings and
     errors of everything else.
     """
-    if fields.get("SYSLOG_IDENTIFIER") == figures.IDENTIFIER:
-        return METRICS
-    priority = _priority(fields.get("PRIORITY"))
-    unit = _unit(fields.get("_SYSTEMD_UNIT"))
-    if unit.startswith(OURS):
+    if fields.get("SYSLOG_IDENTIFIER") == metrics_collector.SYSLOG_IDENTIFIER:
+        return METRICS_STREAM
+    priority = _parse_priority(fields.get("PRIORITY"))
+    unit = _parse_unit_name(fields.get("_SYSTEMD_UNIT"))
+    if unit.startswith(SHIPPED_UNIT_PREFIXES):
         return unit
-    subject = _unit(fields.get("UNIT"))
-    if fields.get("_PID") == "1" and subject.startswith(OURS):
-        return subject if priority <= NOTICE else ""
-    if priority > WARNING:
+    subject_unit = _parse_unit_name(fields.get("UNIT"))
+    if fields.get("_PID") == "1" and subject_unit.startswith(SHIPPED_UNIT_PREFIXES):
+        return subject_unit if priority <= NOTICE_PRIORITY else ""
+    if priority > WARNING_PRIORITY:
         return ""
-    return KERNEL if fields.get("_TRANSPORT") == "kernel" else SYSTEM
+    return KERNEL_STREAM if fields.get("_TRANSPORT") == "kernel" else SYSTEM_STREAM
 
 
-def entry_of(line: bytes) -> Entry:
+def parse_entry(line: bytes) -> JournalEntry:
     """Parse a line from journalctl. Raises ZkbootError if the line is not a journal entry."""
     try:
         fields = json.loads(line)
-        place = Place(fields["__CURSOR"], int(fields.get("__SEQNUM", 0)), fields.get("__SEQNUM_ID", ""))
-        return Entry(place, stream_of(fields), int(fields["__REALTIME_TIMESTAMP"]) // 1000, text_of(fields.get("MESSAGE")))
+        position = JournalPosition(fields["__CURSOR"], int(fields.get("__SEQNUM", 0)), fields.get("__SEQNUM_ID", ""))
+        return JournalEntry(
+            position, choose_log_stream(fields), int(fields["__REALTIME_TIMESTAMP"]) // 1000, decode_field(fields.get("MESSAGE"))
+        )
     except (ValueError, KeyError, TypeError) as error:
         raise ZkbootError(f"journalctl printed a line that is not a journal entry: {line[:200]!r} ({error!r})") from error
 
 
-def text_of(value: Any) -> str:
+def decode_field(value: Any) -> str:
     """Return the text of a field. Its value is a string, a list of bytes if the field is not text, or a list of such values."""
     if isinstance(value, str):
         return value
     if isinstance(value, list) and value and isinstance(value[0], int):
         return bytes(value).decode(errors="replace")
-    return "\n".join(map(text_of, value)) if isinstance(value, list) else ""
+    return "\n".join(map(decode_field, value)) if isinstance(value, list) else ""
 
 
-def missing(before: Place, now: Place) -> int:
+def count_missing_entries(previous: JournalPosition, current: JournalPosition) -> int:
     """Return how many entries are missing between two positions, or 0 if the entries are not numbered in the same sequence."""
-    return max(now.number - before.number - 1, 0) if before.numbers and before.numbers == now.numbers else 0
+    return max(current.number - previous.number - 1, 0) if previous.numbers and previous.numbers == current.numbers else 0
 
 
-class Journal:
+class JournalReader:
     """A reader of the journal, which runs journalctl from `position` on. None is the journal's beginning.
 
     Without `follow`, `has_ended` becomes True after the last entry.
@@ -100,57 +102,57 @@ class Journal:
     deletes.
     """
 
-    def __init__(self, place: Place | None, follow: bool = True) -> None:
-        after = [f"--after-cursor={place.cursor}"] if place else []
+    def __init__(self, position: JournalPosition | None, follow: bool = True) -> None:
+        cursor_options = [f"--after-cursor={position.cursor}"] if position else []
         # Without --all, fields longer than 4096 bytes are left out. Without --lines, only the last 10 entries are shown. Without
         # --merge, --follow leaves out earlier boots. --merge also shows journals of other machines, but an instance has none.
-        told = ["--merge", "--quiet", "--lines=all", "--all", "--output=json", f"--output-fields={','.join(FIELDS)}"]
-        command = ["journalctl", *(["--follow"] if follow else []), *told, *after]
+        options = ["--merge", "--quiet", "--lines=all", "--all", "--output=json", f"--output-fields={','.join(OUTPUT_FIELDS)}"]
+        command = ["journalctl", *(["--follow"] if follow else []), *options, *cursor_options]
         try:
             self._process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
         except OSError as error:
             raise ZkbootError(f"journalctl cannot be run ({error}): there is no journal to send without systemd") from error
         assert self._process.stdout is not None
-        self._output = self._process.stdout.fileno()
-        self._rest = bytearray()
+        self._stdout_fd = self._process.stdout.fileno()
+        self._buffer = bytearray()
         self._follow = follow
-        self.ended = False
+        self.has_ended = False
 
-    def read(self, seconds: float) -> Iterator[Entry]:
+    def read_entries(self, timeout_seconds: float) -> Iterator[JournalEntry]:
         """Yield the entries that arrive within `timeout_seconds`. This may return earlier, even without an entry.
 
         Raises `ZkbootError` if journalctl has exited although it follows the journal.
         """
-        end = time.monotonic() + seconds
-        while b"\n" not in self._rest:
-            if not select.select([self._output], [], [], max(end - time.monotonic(), 0))[0]:
+        deadline = time.monotonic() + timeout_seconds
+        while b"\n" not in self._buffer:
+            if not select.select([self._stdout_fd], [], [], max(deadline - time.monotonic(), 0))[0]:
                 return
-            piece = os.read(self._output, PIECE)
-            if not piece:
+            chunk = os.read(self._stdout_fd, CHUNK_BYTES)
+            if not chunk:
                 if self._follow:
-                    raise ZkbootError(f"journalctl ended: {self._last_words()}")
-                self.ended = True
+                    raise ZkbootError(f"journalctl ended: {self._read_exit_reason()}")
+                self.has_ended = True
                 return
-            self._rest += piece
-        whole, _, rest = bytes(self._rest).rpartition(b"\n")
-        self._rest = bytearray(rest)
-        for line in whole.split(b"\n"):
-            yield entry_of(line)
+            self._buffer += chunk
+        complete_lines, _, partial_line = bytes(self._buffer).rpartition(b"\n")
+        self._buffer = bytearray(partial_line)
+        for line in complete_lines.split(b"\n"):
+            yield parse_entry(line)
 
     def close(self) -> None:
         self._process.kill()  # this is safe because journalctl only reads
         self._process.communicate()
 
-    def _last_words(self) -> str:
+    def _read_exit_reason(self) -> str:
         assert self._process.stderr is not None
-        said = self._process.stderr.read().decode(errors="replace").strip()
-        return said or f"with {self._process.wait()}"
+        stderr = self._process.stderr.read().decode(errors="replace").strip()
+        return stderr or f"with {self._process.wait()}"
 
 
-def _unit(value: Any) -> str:
-    return text_of(value).removesuffix(".service")
+def _parse_unit_name(value: Any) -> str:
+    return decode_field(value).removesuffix(".service")
 
 
-def _priority(value: Any) -> int:
-    text = text_of(value)
-    return int(text) if text.isdecimal() else INFO
+def _parse_priority(value: Any) -> int:
+    text = decode_field(value)
+    return int(text) if text.isdecimal() else INFO_PRIORITY

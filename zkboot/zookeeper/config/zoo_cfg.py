@@ -7,9 +7,9 @@ from os.path import realpath
 
 from zkboot import files
 from zkboot.errors import UnknownFact
-from zkboot.settings import metrics_properties, properties, sasl_properties, sizing, tls_properties
+from zkboot.settings import metrics_properties, sasl_properties, server_properties, sizing, tls_properties
 from zkboot.settings.keys import Node, Settings, Zookeeper
-from zkboot.settings.problems import written_as
+from zkboot.settings.validation import find_managed_property_name
 from zkboot.zookeeper.config import dynamic_config, tls_files
 from zkboot.zookeeper.file_formats import data_files
 
@@ -17,7 +17,7 @@ FOUR_LETTER_WHITELIST_LINE = "4lw.commands.whitelist=srvr, mntr"  # lets a serve
 SUPER_DIGEST_KEY = "DigestAuthenticationProvider.superDigest"
 DIGEST_ENABLED_KEY = "digest.enabled"
 SERIALIZE_LAST_ZXID_KEY = "serializeLastProcessedZxid.enabled"
-SNAPSHOT_FREQUENCY_KEYS = ("snapCount", *sizing.WITH_RARER_SNAPSHOTS)
+SNAPSHOT_FREQUENCY_KEYS = ("snapCount", *sizing.LARGE_SNAP_COUNT_PROPERTIES)
 
 
 def compute_super_digest(password: str) -> str:
@@ -63,7 +63,7 @@ def render_zoo_cfg(settings: Settings, init_limit: int, digest: str, dynamic_fil
             **_election_timeout_properties(settings),
             **_sasl_properties(settings),
             **_tls_properties(settings),
-            **metrics_properties.lines(settings.zookeeper.metrics_port),
+            **metrics_properties.build_properties(settings.zookeeper.metrics_port),
         },
         digest=digest,
         dynamic_file=dynamic_file,
@@ -137,9 +137,13 @@ def extra_properties_with_defaults(zookeeper: Zookeeper) -> dict[str, str]:
     can read each other's snapshots only if no server writes the zxid without the digest. So if the digest is switched off, the
     zxid is switched off too.
     """
-    extra = {name: properties.text_of(value) for name, value in zookeeper.extra.items() if not written_as(name)}
+    extra = {
+        name: server_properties.format_property_value(value)
+        for name, value in zookeeper.extra.items()
+        if not find_managed_property_name(name)
+    }
     flags = dict(flag.partition("=")[::2] for flag in zookeeper.jvm_flags)
-    for name, value in properties.UNLESS_GIVEN.items():
+    for name, value in server_properties.DEFAULT_PROPERTY_VALUES.items():
         if f"-Dzookeeper.{name}" not in flags:
             extra.setdefault(name, value)
     if extra.get(DIGEST_ENABLED_KEY, flags.get(f"-Dzookeeper.{DIGEST_ENABLED_KEY}", "true")).lower() != "true":
@@ -149,8 +153,11 @@ def extra_properties_with_defaults(zookeeper: Zookeeper) -> dict[str, str]:
 
 def _election_timeout_properties(settings: Settings) -> Mapping[str, str]:
     """Return the properties for the waits between two votes of an election, unless the operator has set one of these waits."""
-    set_by_operator = _keys_set_by_operator(settings.zookeeper) & {properties.SHORTEST_WAIT, properties.LONGEST_WAIT}
-    return properties.QUICK_VOTES if settings.timing.silence_limit and not set_by_operator else {}
+    set_by_operator = _keys_set_by_operator(settings.zookeeper) & {
+        server_properties.MIN_NOTIFICATION_INTERVAL_PROPERTY,
+        server_properties.MAX_NOTIFICATION_INTERVAL_PROPERTY,
+    }
+    return server_properties.FAST_ELECTION_PROPERTIES if settings.timing.silence_limit and not set_by_operator else {}
 
 
 def _snapshot_frequency_properties(zookeeper: Zookeeper, znode_count: int) -> Mapping[str, int]:
@@ -158,14 +165,14 @@ def _snapshot_frequency_properties(zookeeper: Zookeeper, znode_count: int) -> Ma
 
     These properties fit only together. So if the operator has set one of them, the others keep ZooKeeper's usual values.
     """
-    snap_count = sizing.snap_count(znode_count)
+    snap_count = sizing.compute_snap_count(znode_count)
     if (
         zookeeper.snap_count
-        or snap_count == sizing.USUAL_SNAP_COUNT
+        or snap_count == sizing.DEFAULT_SNAP_COUNT
         or _keys_set_by_operator(zookeeper).intersection(SNAPSHOT_FREQUENCY_KEYS)
     ):
-        return {"snapCount": zookeeper.snap_count or sizing.USUAL_SNAP_COUNT}
-    return {"snapCount": snap_count, **sizing.WITH_RARER_SNAPSHOTS}
+        return {"snapCount": zookeeper.snap_count or sizing.DEFAULT_SNAP_COUNT}
+    return {"snapCount": snap_count, **sizing.LARGE_SNAP_COUNT_PROPERTIES}
 
 
 def _keys_set_by_operator(zookeeper: Zookeeper) -> set[str]:
@@ -178,7 +185,7 @@ def _four_letter_whitelist(zookeeper: Zookeeper) -> str:
     required_words = FOUR_LETTER_WHITELIST_LINE.partition("=")[2].split(", ")
     if zookeeper.tls != "required":  # a server answers four-letter words without a certificate, and `cons` shows session ids
         required_words.append("cons")  # for `zkboot top`
-    extra_words = str(zookeeper.extra.get(properties.FOUR_LETTER_WORDS, "")).replace(" ", "").split(",")
+    extra_words = str(zookeeper.extra.get(server_properties.FOUR_LETTER_WHITELIST_PROPERTY, "")).replace(" ", "").split(",")
     return ", ".join(dict.fromkeys([*required_words, *filter(None, extra_words)]))
 
 
@@ -186,7 +193,7 @@ def _sasl_properties(settings: Settings) -> Mapping[str, str]:
     """Return the properties for SASL, except those that the operator has set."""
     return {
         name: value
-        for name, value in sasl_properties.lines(settings).items()
+        for name, value in sasl_properties.build_properties(settings).items()
         if name not in _keys_set_by_operator(settings.zookeeper)
     }
 
@@ -198,4 +205,4 @@ def _tls_properties(settings: Settings) -> Mapping[str, str]:
         return {}
     required = settings.zookeeper.tls == "required"
     sasl = settings.zookeeper.sasl == "on"
-    return tls_properties.lines(tls_state.level, tls_files.folder_path(settings.node.conf_dir), required, sasl)
+    return tls_properties.build_properties(tls_state.level, tls_files.folder_path(settings.node.conf_dir), required, sasl)

@@ -57,7 +57,7 @@ class ExceedsJuteMaxBuffer(DamagedData):
     """
 
     def __init__(self, text: str, length: int) -> None:
-        limit = sizing.least_limit(length)
+        limit = sizing.compute_min_jute_maxbuffer(length)
         super().__init__(f"{text}. It is not damaged: set zookeeper.jute_maxbuffer to {limit} or more on every node")
 
 

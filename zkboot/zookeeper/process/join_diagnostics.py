@@ -6,7 +6,7 @@ import socket
 import subprocess
 
 from zkboot.node_protocols import JoinDiagnostics
-from zkboot.settings import secrets
+from zkboot.settings import redaction
 from zkboot.settings.keys import Settings
 from zkboot.text import escape_unprintable
 from zkboot.zookeeper.process.systemd_service import ZOOKEEPER_UNIT
@@ -64,7 +64,7 @@ def extract_last_errors(log_text: str) -> list[str]:
         prefix = LOG_LINE_PREFIX.match(line)
         if not line[:1].strip() or (prefix and prefix["level"] not in ("WARN", "ERROR")):
             continue
-        message = escape_unprintable(secrets.without(line[prefix.end() if prefix else 0 :]))[:MAX_QUOTED_CHARACTERS]
+        message = escape_unprintable(redaction.redact_text(line[prefix.end() if prefix else 0 :]))[:MAX_QUOTED_CHARACTERS]
         messages.pop(message, None)
         messages[message] = None
     return list(messages)[-MAX_QUOTED_LINES:]

@@ -10,7 +10,7 @@ from zkboot import files
 from zkboot.errors import SettingsError
 from zkboot.settings import sizing
 from zkboot.settings.keys import Settings
-from zkboot.settings.sasl_properties import JAAS, jaas_file
+from zkboot.settings.sasl_properties import JAAS_CONFIG_PROPERTY, get_managed_jaas_path
 from zkboot.zookeeper.config import dynamic_config, tls_files
 from zkboot.zookeeper.data import startup_digest_check
 
@@ -40,24 +40,24 @@ def build_arguments(settings: Settings, memory_bytes: int, logback_path: str = "
     """Return the JVM's arguments for a machine with this much memory. `logback_path` replaces ZooKeeper's own logback.xml."""
     node = settings.node
     zookeeper = settings.zookeeper
-    heap = zookeeper.heap or sizing.heap(memory_bytes)
+    heap = zookeeper.heap or sizing.compute_heap_size(memory_bytes)
     tls_state = tls_files.read_state(node.conf_dir)
-    jaas = jaas_file(settings)
+    jaas = get_managed_jaas_path(settings)
     return [
         f"-Xmx{heap}",
         "-XX:+ExitOnOutOfMemoryError",
         "-XX:-UsePerfData",  # its shared file would block the server if the disk blocks, and would survive a power cut
         *([f"-XX:SharedArchiveFile={zookeeper.shared_archive}", "-Xshare:auto"] if zookeeper.shared_archive else []),
-        *(_gc_log_and_heap_dump_flags(sizing.bytes_of(heap)) if node.service == "systemd" else []),
+        *(_gc_log_and_heap_dump_flags(sizing.parse_jvm_size(heap)) if node.service == "systemd" else []),
         *(TLS_STARTUP_FLAGS if tls_state and tls_state.level else ()),
         "-Dfile.encoding=UTF-8",  # ZooKeeper's digest hashes paths in this charset, which on Java 17 is the locale's
         # No server starts if this file is missing, and a scratch server has none.
-        *([f"-D{JAAS}={jaas}"] if jaas and files.exists(jaas) else []),
+        *([f"-D{JAAS_CONFIG_PROPERTY}={jaas}"] if jaas and files.exists(jaas) else []),
         *zookeeper.jvm_flags,
         f"-Dlogback.configurationFile={logback_path or distribution_logback_path(settings)}",
         f"-Dzkboot.elections={LOG_FOLDER if node.service == 'systemd' else node.run_dir}/elections",  # zkboot-watch.path reads it
         f"-Djute.maxbuffer={zookeeper.jute_maxbuffer}",
-        f"-Dzookeeper.jute.maxbuffer.extrasize={sizing.extra_size(zookeeper.jute_maxbuffer, sizing.bytes_of(heap))}",
+        f"-Dzookeeper.jute.maxbuffer.extrasize={sizing.compute_jute_extrasize(zookeeper.jute_maxbuffer, sizing.parse_jvm_size(heap))}",
         "-cp",
         ":".join(find_jars(settings)),
         MAIN_CLASS,
@@ -106,9 +106,9 @@ def check_heap_flags(settings: Settings) -> None:
 
     If `zookeeper.heap` is set, the flags were already checked when the settings were read.
     """
-    heap = settings.zookeeper.heap or sizing.heap(sizing.memory_of_machine())
+    heap = settings.zookeeper.heap or sizing.compute_heap_size(sizing.read_total_memory_bytes())
     for flag in settings.zookeeper.jvm_flags:
-        if sizing.is_above(flag, heap):
+        if sizing.is_initial_heap_above_max(flag, heap):
             raise SettingsError(
                 f"zookeeper.jvm_flags: {flag}: no JVM starts with more than its heap, and zkboot gives it {heap} on this machine:"
                 " lower the flag, or set zookeeper.heap"
@@ -132,7 +132,7 @@ def write_argument_file(settings: Settings) -> str:
         )
         escaped = (
             argument.replace("\\", "\\\\").replace('"', '\\"')
-            for argument in build_arguments(settings, sizing.memory_of_machine(), logback_path)
+            for argument in build_arguments(settings, sizing.read_total_memory_bytes(), logback_path)
         )
         files.write_atomically(path, "".join(f'"{argument}"\n' for argument in escaped))
     return path

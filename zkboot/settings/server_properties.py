@@ -10,12 +10,12 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 
-def _names(text: str) -> tuple[str, ...]:
+def _split_names(text: str) -> tuple[str, ...]:
     return tuple(text.split())
 
 
 # zkboot writes these properties into zoo.cfg or the JVM's options. The value of each is from the setting beside it.
-FROM_SETTINGS: Mapping[str, str] = {
+SETTING_BY_PROPERTY: Mapping[str, str] = {
     "dataDir": "node.data_dir",
     "dataLogDir": "node.data_log_dir",
     "tickTime": "zookeeper.tick_time",
@@ -31,7 +31,7 @@ FROM_SETTINGS: Mapping[str, str] = {
 }
 
 
-class Refusal(NamedTuple):
+class PropertyRestriction(NamedTuple):
     """The restriction on a property that zkboot does not pass on freely. `why` is the reason.
 
     Two kinds of values are accepted nevertheless: values that match `taken`, a regular expression in lower case, and the value
@@ -42,84 +42,101 @@ class Refusal(NamedTuple):
     taken: str = ""
     setting: str = ""
 
-    def concerns(self, value: str, in_force: Mapping[str, str]) -> bool:
+    def rejects_value(self, value: str, effective_values: Mapping[str, str]) -> bool:
         if self.taken and re.fullmatch(self.taken, value.lower()):
             return False
-        return in_force.get(self.setting) != value
+        return effective_values.get(self.setting) != value
 
 
-YES = "yes|true"
-NO = "no|false"
-FOUR_LETTER_WORDS = "4lw.commands.whitelist"  # zkboot writes the words that it needs, and adds those of [zookeeper.extra]
-KNOWN_WORDS = "conf|cons|crst|dirs|dump|envi|gtmk|hash|isro|mntr|ruok|srst|srvr|stat|stmk|wchc|wchp|wchs"
+TRUE_PATTERN = "yes|true"
+FALSE_PATTERN = "no|false"
+FOUR_LETTER_WHITELIST_PROPERTY = (
+    "4lw.commands.whitelist"  # zkboot writes the words that it needs, and adds those of [zookeeper.extra]
+)
+FOUR_LETTER_WORDS_PATTERN = "conf|cons|crst|dirs|dump|envi|gtmk|hash|isro|mntr|ruok|srst|srvr|stat|stmk|wchc|wchp|wchs"
 
 # zkboot always writes these properties into zoo.cfg with the same value, because it depends on this value.
-FIXED: Mapping[str, Refusal] = {
-    "standaloneEnabled": Refusal("other servers must be able to join a single server; remove it", NO),
-    "reconfigEnabled": Refusal("members can join and leave only with it; remove it", YES),
-    "db.autocreate": Refusal("a server with an empty disk must not vote; remove it", NO),
-    "quorumListenOnAllIPs": Refusal("a server listens only at the address in its server line; remove it", NO),
-    "admin.serverAddress": Refusal(
+FIXED_PROPERTIES: Mapping[str, PropertyRestriction] = {
+    "standaloneEnabled": PropertyRestriction("other servers must be able to join a single server; remove it", FALSE_PATTERN),
+    "reconfigEnabled": PropertyRestriction("members can join and leave only with it; remove it", TRUE_PATTERN),
+    "db.autocreate": PropertyRestriction("a server with an empty disk must not vote; remove it", FALSE_PATTERN),
+    "quorumListenOnAllIPs": PropertyRestriction(
+        "a server listens only at the address in its server line; remove it", FALSE_PATTERN
+    ),
+    "admin.serverAddress": PropertyRestriction(
         "the AdminServer shows the super digest to everyone who connects to it; remove it", r"127\.0\.0\.1"
     ),
-    "DigestAuthenticationProvider.superDigest": Refusal("the super password is in SSM, in the parameter aws.secret; remove it"),
-    "dynamicConfigFile": Refusal("this file contains the list of members; remove it"),
-    FOUR_LETTER_WORDS: Refusal(
-        f"you can add the words {KNOWN_WORDS.replace('|', ', ')}, separated by commas, or * for all of them",
-        rf"({KNOWN_WORDS}|\*)( *, *({KNOWN_WORDS}|\*))*",
+    "DigestAuthenticationProvider.superDigest": PropertyRestriction(
+        "the super password is in SSM, in the parameter aws.secret; remove it"
+    ),
+    "dynamicConfigFile": PropertyRestriction("this file contains the list of members; remove it"),
+    FOUR_LETTER_WHITELIST_PROPERTY: PropertyRestriction(
+        f"you can add the words {FOUR_LETTER_WORDS_PATTERN.replace('|', ', ')}, separated by commas, or * for all of them",
+        rf"({FOUR_LETTER_WORDS_PATTERN}|\*)( *, *({FOUR_LETTER_WORDS_PATTERN}|\*))*",
     ),
 }
 
 # These properties are part of the server lines, which zkboot and ZooKeeper write.
-IN_SERVER_LINES: Mapping[str, Refusal] = {
-    "clientPort": Refusal("set zookeeper.client_port instead", setting="zookeeper.client_port"),
-    "clientPortAddress": Refusal("a server listens only at the address in its server line; remove it"),
-    "peerType": Refusal("zkboot decides which servers vote; remove it", "participant"),
-    "server.*": Refusal("members join and leave by themselves; remove it"),
-    "group.*": Refusal("each voter must have exactly one vote; remove it"),
-    "weight.*": Refusal("each voter must have exactly one vote; remove it"),
+SERVER_LINE_PROPERTIES: Mapping[str, PropertyRestriction] = {
+    "clientPort": PropertyRestriction("set zookeeper.client_port instead", setting="zookeeper.client_port"),
+    "clientPortAddress": PropertyRestriction("a server listens only at the address in its server line; remove it"),
+    "peerType": PropertyRestriction("zkboot decides which servers vote; remove it", "participant"),
+    "server.*": PropertyRestriction("members join and leave by themselves; remove it"),
+    "group.*": PropertyRestriction("each voter must have exactly one vote; remove it"),
+    "weight.*": PropertyRestriction("each voter must have exactly one vote; remove it"),
 }
 
-LOGIN = (
+ENFORCED_LOGIN_REASON = (
     'zkboot would not see the quorum; remove it. To require a login, set zookeeper.tls = "required", and for SASL zookeeper.sasl'
 )
-DIGESTS = "zkboot logs in with its own digest to change the members, and this login would fail; remove it"
-TEST = "it is only for ZooKeeper's own tests, and breaks the order of transactions; remove it"
-GAP = "an observer would write no log. If it became a voter, its log would have a gap that ZooKeeper does not notice; remove it"
+DIGEST_LOGIN_REASON = "zkboot logs in with its own digest to change the members, and this login would fail; remove it"
+TEST_ONLY_REASON = "it is only for ZooKeeper's own tests, and breaks the order of transactions; remove it"
+OBSERVER_LOG_GAP_REASON = (
+    "an observer would write no log. If it became a voter, its log would have a gap that ZooKeeper does not notice; remove it"
+)
 
 # These properties are accepted only with the values given here. With any other value, the ensemble could lose data or its
 # protection, or zkboot could no longer observe it.
-REFUSED: Mapping[str, Refusal] = {
-    "forceSync": Refusal("a power cut could destroy acknowledged writes; remove it", YES),
-    "skipACL": Refusal("everyone could read and change every znode; remove it", NO),
-    "syncEnabled": Refusal(GAP, YES),
-    "observer.syncEnabled": Refusal(GAP, YES),
-    "closeSessionTxn.enabled": Refusal("after a change back to true, no server could read the transaction logs; remove it", YES),
-    "snapshot.trust.empty": Refusal(
-        "for zkboot, transaction logs without a snapshot are damaged; let the old servers write a snapshot, and remove it", NO
+UNSAFE_PROPERTIES: Mapping[str, PropertyRestriction] = {
+    "forceSync": PropertyRestriction("a power cut could destroy acknowledged writes; remove it", TRUE_PATTERN),
+    "skipACL": PropertyRestriction("everyone could read and change every znode; remove it", FALSE_PATTERN),
+    "syncEnabled": PropertyRestriction(OBSERVER_LOG_GAP_REASON, TRUE_PATTERN),
+    "observer.syncEnabled": PropertyRestriction(OBSERVER_LOG_GAP_REASON, TRUE_PATTERN),
+    "closeSessionTxn.enabled": PropertyRestriction(
+        "after a change back to true, no server could read the transaction logs; remove it", TRUE_PATTERN
     ),
-    "snapshot.compression.method": Refusal('zkboot would read the snapshots too slowly; write "gz", or remove it', "|gz"),
-    "jute.maxbuffer.extrasize": Refusal(
+    "snapshot.trust.empty": PropertyRestriction(
+        "for zkboot, transaction logs without a snapshot are damaged; let the old servers write a snapshot, and remove it",
+        FALSE_PATTERN,
+    ),
+    "snapshot.compression.method": PropertyRestriction(
+        'zkboot would read the snapshots too slowly; write "gz", or remove it', "|gz"
+    ),
+    "jute.maxbuffer.extrasize": PropertyRestriction(
         "zkboot writes it itself; set zookeeper.jute_maxbuffer, which changes both limits",
         setting="zookeeper.jute_maxbuffer",
     ),
-    "datadir.autocreate": Refusal("a new member has no data folder yet, so its server would not start; remove it", YES),
-    "electionAlg": Refusal("ZooKeeper starts only with 3; remove it", "3"),
-    "oraclePath": Refusal("a minority could continue alone while zkboot replaces the lost majority; remove it"),
-    "leaderServes": Refusal("the leader would not answer zkboot either, which would restart it; remove it", YES),
-    "maxCnxns": Refusal(
+    "datadir.autocreate": PropertyRestriction(
+        "a new member has no data folder yet, so its server would not start; remove it", TRUE_PATTERN
+    ),
+    "electionAlg": PropertyRestriction("ZooKeeper starts only with 3; remove it", "3"),
+    "oraclePath": PropertyRestriction("a minority could continue alone while zkboot replaces the lost majority; remove it"),
+    "leaderServes": PropertyRestriction(
+        "the leader would not answer zkboot either, which would restart it; remove it", TRUE_PATTERN
+    ),
+    "maxCnxns": PropertyRestriction(
         "a full server would not answer zkboot either, which would restart it; set zookeeper.max_client_cnxns instead", "0"
     ),
-    "enforce.auth.enabled": Refusal(LOGIN, NO),
-    "sessionRequireClientSASLAuth": Refusal(LOGIN, NO),
-    "DigestAuthenticationProvider.enabled": Refusal(DIGESTS, YES),
-    "DigestAuthenticationProvider.digestAlg": Refusal(DIGESTS, "sha-?1"),
-    "test.allowDiscontinuousProposals": Refusal(TEST, NO),
-    "testingonly.initialZxid": Refusal(TEST),
+    "enforce.auth.enabled": PropertyRestriction(ENFORCED_LOGIN_REASON, FALSE_PATTERN),
+    "sessionRequireClientSASLAuth": PropertyRestriction(ENFORCED_LOGIN_REASON, FALSE_PATTERN),
+    "DigestAuthenticationProvider.enabled": PropertyRestriction(DIGEST_LOGIN_REASON, TRUE_PATTERN),
+    "DigestAuthenticationProvider.digestAlg": PropertyRestriction(DIGEST_LOGIN_REASON, "sha-?1"),
+    "test.allowDiscontinuousProposals": PropertyRestriction(TEST_ONLY_REASON, FALSE_PATTERN),
+    "testingonly.initialZxid": PropertyRestriction(TEST_ONLY_REASON),
 }
 
 # Wrong names in ZooKeeper's administrator's guide: ZooKeeper does not read them. Beside each is the name that ZooKeeper reads.
-MISNAMED: Mapping[str, str] = {
+CORRECT_NAME_BY_MISNOMER: Mapping[str, str] = {
     "advancedFlowControlEnabled": "netty.advancedFlowControl.enabled",
     "connectionDecreaseRatio": "connection_throttle_decrease_ratio",
     "connectionDropDecrease": "connection_throttle_drop_decrease",
@@ -142,7 +159,7 @@ MISNAMED: Mapping[str, str] = {
 }
 
 # These properties are passed on. ZooKeeper reads them only from zoo.cfg: as a JVM flag they have no effect.
-IN_ZOO_CFG = _names("""
+ZOO_CFG_ONLY_PROPERTIES = _split_names("""
     clientPortListenBacklog connectToLearnerMasterLimit jvm.pause.info-threshold.ms jvm.pause.monitor jvm.pause.sleep.time.ms
     jvm.pause.warn-threshold.ms localSessionsEnabled localSessionsUpgradingEnabled metricsProvider.* observerMasterPort
     portUnification quorum.auth.enableSasl quorum.auth.kerberos.servicePrincipal quorum.auth.learner.saslLoginContext
@@ -152,13 +169,13 @@ IN_ZOO_CFG = _names("""
 
 # These properties are passed on. ZooKeeper reads them only from the JVM's options, with exactly these names: in zoo.cfg they have
 # no effect.
-IN_JVM_FLAGS = _names("""
+JVM_FLAG_ONLY_PROPERTIES = _split_names("""
     follower.nodelay leader.nodelay readonlymode.enabled znode.container.checkIntervalMs znode.container.maxNeverUsedIntervalMs
     znode.container.maxPerMinute zookeeper.server.realm
 """)
 
 # These properties are passed on, from zoo.cfg, or as -Dzookeeper.NAME from the JVM's options.
-IN_BOTH = _names("""
+ZOO_CFG_OR_JVM_FLAG_PROPERTIES = _split_names("""
     IPAuthenticationProvider.usexforwardedfor SASLAuthenticationProvider.superPassword X509AuthenticationProvider.superUser
     admin.commandURL admin.enableServer admin.forceHttps admin.httpVersion admin.idleTimeout admin.needClientAuth
     admin.portUnification admin.rateLimiterIntervalInMS admin.restore.enabled admin.serverPort admin.snapshot.enabled
@@ -190,63 +207,80 @@ IN_BOTH = _names("""
 """)
 
 # These properties are passed on, too. If the settings have no value, zkboot writes the value given here.
-UNLESS_GIVEN: Mapping[str, str] = {
+DEFAULT_PROPERTY_VALUES: Mapping[str, str] = {
     "admin.enableServer": "false",
     "connectToLearnerMasterLimit": "10",
     "leader.maxTimeToWaitForEpoch": "2000",
 }
 # A server that looks for a leader doubles its wait between two votes, up to the longest wait. With `timing.silence_limit`, one
 # follower can begin 8 s before another one. Its wait would have grown so much by then that the election takes 10 s more.
-SHORTEST_WAIT = "fastleader.minNotificationInterval"
-LONGEST_WAIT = "fastleader.maxNotificationInterval"
-QUICK_VOTES: Mapping[str, str] = {LONGEST_WAIT: "500"}
+MIN_NOTIFICATION_INTERVAL_PROPERTY = "fastleader.minNotificationInterval"
+MAX_NOTIFICATION_INTERVAL_PROPERTY = "fastleader.maxNotificationInterval"
+FAST_ELECTION_PROPERTIES: Mapping[str, str] = {MAX_NOTIFICATION_INTERVAL_PROPERTY: "500"}
 
 
-def refused() -> dict[str, Refusal]:
+def build_property_restrictions() -> dict[str, PropertyRestriction]:
     """Return the restrictions on properties in `[zookeeper.extra]` or in -Dzookeeper.NAME, by the name in lower case."""
-    own = {name: Refusal(f"set {setting} instead", setting=setting) for name, setting in FROM_SETTINGS.items()}
-    own |= {**FIXED, **IN_SERVER_LINES}
-    found = {name: refusal._replace(why=f"zkboot writes {name} itself: {refusal.why}") for name, refusal in own.items()}
-    found |= REFUSED
-    found |= {name: Refusal(f"ZooKeeper does not read {name}: write {right}") for name, right in MISNAMED.items()}
-    for name in IN_JVM_FLAGS:
-        found[name] = Refusal(f'ZooKeeper does not read {name} in zoo.cfg: write "-D{name}=..." into zookeeper.jvm_flags')
-    return {name.lower(): refusal for name, refusal in found.items()}
-
-
-def refused_as_flags() -> dict[str, Refusal]:
-    """Return the further restrictions on the JVM's options, by the part before "=" in lower case."""
-    found = {
-        f"-Dzookeeper.{name}": Refusal(f"ZooKeeper reads {name} only from zoo.cfg: write it into [zookeeper.extra]")
-        for name in (*IN_ZOO_CFG, FOUR_LETTER_WORDS)
+    managed = {
+        name: PropertyRestriction(f"set {setting} instead", setting=setting) for name, setting in SETTING_BY_PROPERTY.items()
     }
-    found["-Dzookeeper.server.realm"] = Refusal("", taken=".*")  # accepted: this option is for Kerberos, not a server line
-    buffer = FROM_SETTINGS["jute.maxbuffer"]
-    found["-Djute.maxbuffer"] = Refusal(f"zkboot writes it itself: set {buffer} instead", setting=buffer)
-    found["-Dlogback.configurationFile"] = Refusal("zkboot sets it itself, so that the logs reach the journal; remove it")
-    found["-Dzkboot.elections"] = Refusal("zkboot sets it itself, so that it notices each election at once; remove it")
+    managed |= {**FIXED_PROPERTIES, **SERVER_LINE_PROPERTIES}
+    restrictions = {
+        name: restriction._replace(why=f"zkboot writes {name} itself: {restriction.why}") for name, restriction in managed.items()
+    }
+    restrictions |= UNSAFE_PROPERTIES
+    restrictions |= {
+        name: PropertyRestriction(f"ZooKeeper does not read {name}: write {correct_name}")
+        for name, correct_name in CORRECT_NAME_BY_MISNOMER.items()
+    }
+    for name in JVM_FLAG_ONLY_PROPERTIES:
+        restrictions[name] = PropertyRestriction(
+            f'ZooKeeper does not read {name} in zoo.cfg: write "-D{name}=..." into zookeeper.jvm_flags'
+        )
+    return {name.lower(): restriction for name, restriction in restrictions.items()}
+
+
+def build_jvm_flag_restrictions() -> dict[str, PropertyRestriction]:
+    """Return the further restrictions on the JVM's options, by the part before "=" in lower case."""
+    restrictions = {
+        f"-Dzookeeper.{name}": PropertyRestriction(f"ZooKeeper reads {name} only from zoo.cfg: write it into [zookeeper.extra]")
+        for name in (*ZOO_CFG_ONLY_PROPERTIES, FOUR_LETTER_WHITELIST_PROPERTY)
+    }
+    restrictions["-Dzookeeper.server.realm"] = PropertyRestriction(
+        "", taken=".*"
+    )  # accepted: this option is for Kerberos, not a server line
+    buffer_setting = SETTING_BY_PROPERTY["jute.maxbuffer"]
+    restrictions["-Djute.maxbuffer"] = PropertyRestriction(
+        f"zkboot writes it itself: set {buffer_setting} instead", setting=buffer_setting
+    )
+    restrictions["-Dlogback.configurationFile"] = PropertyRestriction(
+        "zkboot sets it itself, so that the logs reach the journal; remove it"
+    )
+    restrictions["-Dzkboot.elections"] = PropertyRestriction(
+        "zkboot sets it itself, so that it notices each election at once; remove it"
+    )
     for name in ("MaxHeapSize", "MaxRAMPercentage"):
-        found[f"-XX:{name}"] = Refusal("zkboot writes -Xmx itself: set zookeeper.heap instead")
-    return {name.lower(): refusal for name, refusal in found.items()}
+        restrictions[f"-XX:{name}"] = PropertyRestriction("zkboot writes -Xmx itself: set zookeeper.heap instead")
+    return {name.lower(): restriction for name, restriction in restrictions.items()}
 
 
-def named(table: Mapping[str, Refusal], name: str) -> Refusal | None:
+def find_restriction(restrictions: Mapping[str, PropertyRestriction], name: str) -> PropertyRestriction | None:
     """Return the restriction for `name`, or None. The key "server.*" stands for all names that begin with "server."."""
     name = name.lower()
-    return table.get(name) or table.get(f"{name.rpartition('.')[0]}.*")
+    return restrictions.get(name) or restrictions.get(f"{name.rpartition('.')[0]}.*")
 
 
-def text_of(value: object) -> str:
+def format_property_value(value: object) -> str:
     """Return a value of `[zookeeper.extra]` as it is written in zoo.cfg."""
     return str(value).lower() if isinstance(value, bool) else str(value)
 
 
 # Notes in the documentation about some properties that are passed on.
-NOTES: Mapping[str, str] = {
+DOCUMENTATION_NOTES: Mapping[str, str] = {
     "admin.enableServer": "default: false, because /commands/system_properties shows all users of the machine the super digest",
     "connectToLearnerMasterLimit": "default: 10 ticks, because initLimit grows with the data; only from `[zookeeper.extra]`",
     "leader.maxTimeToWaitForEpoch": "default: 2000 ms, because initLimit grows with the data",
-    LONGEST_WAIT: f"default: 500 ms with `timing.silence_limit`, unless you set {SHORTEST_WAIT}",
+    MAX_NOTIFICATION_INTERVAL_PROPERTY: f"default: 500 ms with `timing.silence_limit`, unless you set {MIN_NOTIFICATION_INTERVAL_PROPERTY}",
     "digest.enabled": "with false, zkboot also writes serializeLastProcessedZxid.enabled=false, so that you can change it back",
     "emulate353TTLNodes": "server ids must then stay below 128 (`ensemble.id_offset`)",
     "extendedTypesEnabled": "server ids must then stay below 255 (`ensemble.id_offset`)",
@@ -254,26 +288,39 @@ NOTES: Mapping[str, str] = {
 }
 
 
-class Row(NamedTuple):
+class DocumentationRow(NamedTuple):
     """A row of the documentation's table: a property, what zkboot does with it, and the reason or a note, or ""."""
 
     name: str
-    does: str
-    why: str
+    treatment: str
+    note: str
 
 
-def rows() -> list[Row]:
+def build_documentation_rows() -> list[DocumentationRow]:
     """Return all rows of the documentation's table of properties, sorted by name."""
-    from zkboot.settings.tls_properties import WRITTEN as BY_TLS
+    from zkboot.settings.tls_properties import MANAGED_PROPERTY_NAMES as BY_TLS
 
-    found = [Row(name, f"set `{setting}`", "") for name, setting in FROM_SETTINGS.items()]
-    found += [Row(name, "zkboot writes it", refusal.why) for name, refusal in {**FIXED, **IN_SERVER_LINES}.items()]
-    found += [Row(name, "restricted" if refusal.taken else "refused", refusal.why) for name, refusal in REFUSED.items()]
-    found += [Row(name, "refused", f"ZooKeeper reads it as `{right}`") for name, right in MISNAMED.items()]
-    found += [Row(name, "passed on", "only from `[zookeeper.extra]`") for name in IN_ZOO_CFG]
-    found += [Row(name, "passed on", 'only as "-DNAME=..." in `zookeeper.jvm_flags`') for name in IN_JVM_FLAGS]
-    found += [Row(name, "passed on", "") for name in IN_BOTH]
-    told = {row.name: row._replace(why=NOTES.get(row.name, row.why.removesuffix("; remove it"))) for row in found}
-    for name in BY_TLS - REFUSED.keys():
-        told[name] = Row(name, "passed on", "while the members use no TLS; else zkboot writes it")
-    return sorted(told.values(), key=lambda row: row.name.lower())
+    all_rows = [DocumentationRow(name, f"set `{setting}`", "") for name, setting in SETTING_BY_PROPERTY.items()]
+    all_rows += [
+        DocumentationRow(name, "zkboot writes it", restriction.why)
+        for name, restriction in {**FIXED_PROPERTIES, **SERVER_LINE_PROPERTIES}.items()
+    ]
+    all_rows += [
+        DocumentationRow(name, "restricted" if restriction.taken else "refused", restriction.why)
+        for name, restriction in UNSAFE_PROPERTIES.items()
+    ]
+    all_rows += [
+        DocumentationRow(name, "refused", f"ZooKeeper reads it as `{correct_name}`")
+        for name, correct_name in CORRECT_NAME_BY_MISNOMER.items()
+    ]
+    all_rows += [DocumentationRow(name, "passed on", "only from `[zookeeper.extra]`") for name in ZOO_CFG_ONLY_PROPERTIES]
+    all_rows += [
+        DocumentationRow(name, "passed on", 'only as "-DNAME=..." in `zookeeper.jvm_flags`') for name in JVM_FLAG_ONLY_PROPERTIES
+    ]
+    all_rows += [DocumentationRow(name, "passed on", "") for name in ZOO_CFG_OR_JVM_FLAG_PROPERTIES]
+    row_by_name = {
+        row.name: row._replace(note=DOCUMENTATION_NOTES.get(row.name, row.note.removesuffix("; remove it"))) for row in all_rows
+    }
+    for name in BY_TLS - UNSAFE_PROPERTIES.keys():
+        row_by_name[name] = DocumentationRow(name, "passed on", "while the members use no TLS; else zkboot writes it")
+    return sorted(row_by_name.values(), key=lambda row: row.name.lower())

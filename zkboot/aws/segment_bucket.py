@@ -2,12 +2,12 @@
 
 from collections.abc import Iterator
 
-from zkboot.aws.backups import LIMITS, Bucket
+from zkboot.aws.backup_bucket import TRANSFER_CLIENT_OPTIONS, BackupBucketClient
 from zkboot.settings.keys import Settings
 from zkboot.steps import step
 
 
-class Segments(Bucket):
+class S3SegmentStore(BackupBucketClient):
     """The store for the stream's segments in the backup bucket. Every method may raise `UnknownFact`."""
 
     def __init__(self, settings: Settings) -> None:
@@ -15,12 +15,12 @@ class Segments(Bucket):
         retries = {"mode": "standard", "total_max_attempts": 2}
         super().__init__(settings, retries=retries)
         # A listing may have to cross a great many delete markers, and no segment is sent before the listing has ended.
-        self._patient = Bucket(settings, retries=retries, read_timeout=LIMITS["read_timeout"])
+        self._listing_client = BackupBucketClient(settings, retries=retries, read_timeout=TRANSFER_CLIENT_OPTIONS["read_timeout"])
 
     def put(self, key: str, body: bytes) -> None:
         with step("put segment"):
-            self._put(key, body, "application/gzip")
+            self._put_object(key, body, "application/gzip")
 
     def list(self, prefix: str, after: str) -> Iterator[tuple[str, float]]:
         """Yield the keys that begin with `prefix` and sort after `after`, in order, each with the time when it was written."""
-        return (entry for page in self._patient._pages(prefix, after) for entry in page.objects.items())
+        return (entry for page in self._listing_client._list_pages(prefix, after) for entry in page.objects.items())

@@ -9,19 +9,23 @@ from collections.abc import Collection
 
 from zkboot.model import TlsStage
 
-WANTED_LEVEL = {"off": TlsStage.PLAIN, "on": TlsStage.TLS_ONLY, "required": TlsStage.TLS_ONLY}  # by the setting zookeeper.tls
+STAGE_BY_TLS_SETTING = {
+    "off": TlsStage.PLAIN,
+    "on": TlsStage.TLS_ONLY,
+    "required": TlsStage.TLS_ONLY,
+}  # by the setting zookeeper.tls
 
 
-def for_new_member(wish: TlsStage, others: Collection[TlsStage]) -> TlsStage:
+def choose_compatible_stage(desired: TlsStage, member_stages: Collection[TlsStage]) -> TlsStage:
     """Return the TLS stage that is nearest to `desired`, and differs by at most 1 from each of `member_stages`.
 
     The members' stages differ by at most 1 from each other.
     """
-    if not others:
-        return wish
-    return TlsStage(max(min(wish, min(others) + 1), max(others) - 1))
+    if not member_stages:
+        return desired
+    return TlsStage(max(min(desired, min(member_stages) + 1), max(member_stages) - 1))
 
 
-def speaks(level: TlsStage) -> bool:
+def connects_with_tls(stage: TlsStage) -> bool:
     """Whether a member at this stage opens its connections with TLS. If it does, all other members accept TLS."""
-    return level >= TlsStage.USES_TLS
+    return stage >= TlsStage.USES_TLS

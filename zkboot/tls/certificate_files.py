@@ -16,57 +16,59 @@ from cryptography.hazmat.primitives.serialization import pkcs7
 
 from zkboot.errors import UsageError
 
-LONGEST = 1 << 20  # the rest of a longer file is ignored
-BLOCK = re.compile(r"-----BEGIN ([A-Z0-9 #]+)-----(.*?)(?:-----END|\Z)", re.DOTALL)
-WITH_CERTIFICATES = re.compile(r"(X509 )?CERTIFICATE|PKCS ?#?7.*|CMS")  # Windows labels PKCS 7 as CERTIFICATE
-PKCS_12 = re.compile(rb"\x30(\x80|\x82..|\x83...)\x02\x01\x03\x30", re.DOTALL)  # a sequence that begins with the version, 3
-JAVA_STORES = (bytes.fromhex("feedfeed"), bytes.fromhex("cececece"))  # JKS and JCEKS
-ADVICE = "name a file with the certificate of the CA that signs the clients' certificates"
+MAX_FILE_BYTES = 1 << 20  # the rest of a longer file is ignored
+PEM_BLOCK_PATTERN = re.compile(r"-----BEGIN ([A-Z0-9 #]+)-----(.*?)(?:-----END|\Z)", re.DOTALL)
+CERTIFICATE_LABEL_PATTERN = re.compile(r"(X509 )?CERTIFICATE|PKCS ?#?7.*|CMS")  # Windows labels PKCS 7 as CERTIFICATE
+PKCS12_HEADER_PATTERN = re.compile(
+    rb"\x30(\x80|\x82..|\x83...)\x02\x01\x03\x30", re.DOTALL
+)  # a sequence that begins with the version, 3
+JAVA_KEY_STORE_MAGICS = (bytes.fromhex("feedfeed"), bytes.fromhex("cececece"))  # JKS and JCEKS
+CA_FILE_ADVICE = "name a file with the certificate of the CA that signs the clients' certificates"
 
 
-def certificates(path: str) -> list[x509.Certificate]:
+def read_certificates(path: str) -> list[x509.Certificate]:
     """Return the file's certificates in their order, without duplicates. Raises `UsageError` if the file has no certificate."""
     try:
         with open(path, "rb") as file:
-            content = file.read(LONGEST)
+            content = file.read(MAX_FILE_BYTES)
     except OSError as error:
-        raise UsageError(f"{path} cannot be read: {error.strerror}", ADVICE) from error
-    wide = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-    decoded = content.decode("utf-16" if wide else "utf-8-sig", errors="replace")
+        raise UsageError(f"{path} cannot be read: {error.strerror}", CA_FILE_ADVICE) from error
+    is_utf16 = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+    decoded = content.decode("utf-16" if is_utf16 else "utf-8-sig", errors="replace")
     text = decoded.replace("\\r", "").replace("\\n", "\n")  # PEM that was copied from JSON has escaped line breaks
-    blocks = BLOCK.findall(text)
+    blocks = PEM_BLOCK_PATTERN.findall(text)
     with suppress(ValueError):
         content = base64.b64decode("".join(text.split()), validate=True)
-    _expect_no_key_store(path, content)
+    _reject_key_store(path, content)
     if any(label == "TRUSTED CERTIFICATE" for label, _ in blocks):
         convert = f"openssl storeutl -certs {shlex.quote(path)} > ca.pem"
         raise UsageError(f"{path} has OpenSSL's form TRUSTED CERTIFICATE", f"convert it: {convert}")
     try:
-        encoded = [base64.b64decode(body) for label, body in blocks if WITH_CERTIFICATES.fullmatch(label)]
-        found = [one for der in (encoded if blocks else [content]) for one in _in_der(der)]
+        encoded = [base64.b64decode(body) for label, body in blocks if CERTIFICATE_LABEL_PATTERN.fullmatch(label)]
+        parsed = [certificate for der in (encoded if blocks else [content]) for certificate in _parse_der_certificates(der)]
     except (ValueError, UnsupportedAlgorithm, x509.InvalidVersion) as error:
-        raise UsageError(f"{path} holds no certificate that zkboot can read, or a damaged one", ADVICE) from error
-    if not found:
+        raise UsageError(f"{path} holds no certificate that zkboot can read, or a damaged one", CA_FILE_ADVICE) from error
+    if not parsed:
         other_content = f", but a {blocks[0][0].lower()}" if blocks else ""
-        raise UsageError(f"{path} holds no certificate{other_content}", ADVICE)
-    return list(dict.fromkeys(found))
+        raise UsageError(f"{path} holds no certificate{other_content}", CA_FILE_ADVICE)
+    return list(dict.fromkeys(parsed))
 
 
-def _expect_no_key_store(path: str, content: bytes) -> None:
+def _reject_key_store(path: str, content: bytes) -> None:
     """Raise `UsageError`, with a command that converts the file, if `content` is a Java or PKCS 12 key store.
 
     A key store needs a password, and may hold private keys. The command has -legacy, because OpenSSL 3 otherwise refuses the
     ciphers of older Windows and Java.
     """
-    name = shlex.quote(path)
-    if content.startswith(JAVA_STORES):
-        raise UsageError(f"{path} is a Java key store (JKS)", f"convert it: keytool -list -rfc -keystore {name} > ca.pem")
-    if PKCS_12.match(content):
-        openssl = f"openssl pkcs12 -legacy -nokeys -in {name} -out ca.pem"
+    quoted_path = shlex.quote(path)
+    if content.startswith(JAVA_KEY_STORE_MAGICS):
+        raise UsageError(f"{path} is a Java key store (JKS)", f"convert it: keytool -list -rfc -keystore {quoted_path} > ca.pem")
+    if PKCS12_HEADER_PATTERN.match(content):
+        openssl = f"openssl pkcs12 -legacy -nokeys -in {quoted_path} -out ca.pem"
         raise UsageError(f"{path} is a PKCS 12 store (.p12, .pfx)", f"convert it: {openssl}")
 
 
-def _in_der(der: bytes) -> list[x509.Certificate]:
+def _parse_der_certificates(der: bytes) -> list[x509.Certificate]:
     """Parse a PKCS 7 container or a single certificate in DER. Raises ValueError."""
     # The library warns of outdated practices, such as the serial number 0, or PKCS 7 in BER.
     with warnings.catch_warnings(action="ignore"):

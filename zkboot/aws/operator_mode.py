@@ -14,11 +14,11 @@ from botocore import exceptions as boto
 from zkboot.errors import EXIT_USAGE, UnknownFact
 from zkboot.text import escape_unprintable
 
-SIGNED_OUT = (boto.SSOError, boto.LoginError, boto.TokenRetrievalError)
-AGAIN = "try again"
-SIGN_IN = "sign in again, with aws sso login or aws login, or export new credentials"
-NETWORK = f"check this machine's network, HTTPS_PROXY and the region's name, then {AGAIN}"
-REFUSALS = {
+SIGNED_OUT_ERRORS = (boto.SSOError, boto.LoginError, boto.TokenRetrievalError)
+RETRY_ADVICE = "try again"
+SIGN_IN_ADVICE = "sign in again, with aws sso login or aws login, or export new credentials"
+NETWORK_ADVICE = f"check this machine's network, HTTPS_PROXY and the region's name, then {RETRY_ADVICE}"
+ADVICE_BY_ERROR_CODE = {
     "NoSuchBucket": "check --cluster, --region and AWS_PROFILE, and the bucket's name",
     "ResourceNotFoundException": "check --cluster, --region, --log-group and AWS_PROFILE; `zkboot clusters` lists the clusters",
     "RequestTimeTooSkewed": "set this machine's clock",
@@ -27,24 +27,24 @@ REFUSALS = {
 }
 
 # A context variable would not do, because all threads of a command must see the flag.
-_operating = threading.Event()
+_operator_mode_flag = threading.Event()
 
 
 @contextmanager
-def operating() -> Iterator[None]:
+def enter_operator_mode() -> Iterator[None]:
     """Mark this process, for the duration of the block, as running with an operator's credentials."""
-    _operating.set()
+    _operator_mode_flag.set()
     try:
         yield
     finally:
-        _operating.clear()
+        _operator_mode_flag.clear()
 
 
-def is_here() -> bool:
-    return _operating.is_set()
+def is_active() -> bool:
+    return _operator_mode_flag.is_set()
 
 
-def lasting(error: UnknownFact) -> UnknownFact:
+def mark_as_usage_error(error: UnknownFact) -> UnknownFact:
     """Give `error` the exit code of a usage error, and return it.
 
     A retry does not help with such an error. So a script must be able to tell it from an unhealthy ensemble (exit code 3).
@@ -53,17 +53,19 @@ def lasting(error: UnknownFact) -> UnknownFact:
     return error
 
 
-def of_profile(cause: Exception) -> UnknownFact:
+def build_profile_error(cause: Exception) -> UnknownFact:
     """Build the error for a profile that yields no credentials, although the network and AWS work."""
-    name = os.environ.get("AWS_PROFILE") or os.environ.get("AWS_DEFAULT_PROFILE")
-    whose = f"the AWS profile {name}" if name else "this machine's AWS configuration"
-    problem, cure = _mistake(cause)
-    return lasting(UnknownFact(escape_unprintable(f"{whose} cannot be used: {problem.strip().rstrip('.')}"), cure))
+    profile = os.environ.get("AWS_PROFILE") or os.environ.get("AWS_DEFAULT_PROFILE")
+    subject = f"the AWS profile {profile}" if profile else "this machine's AWS configuration"
+    problem, advice = _diagnose_profile_error(cause)
+    return mark_as_usage_error(
+        UnknownFact(escape_unprintable(f"{subject} cannot be used: {problem.strip().rstrip('.')}"), advice)
+    )
 
 
-def _mistake(cause: Exception) -> tuple[str, str]:
+def _diagnose_profile_error(cause: Exception) -> tuple[str, str]:
     """Return the problem with the profile, and the advice for fixing it."""
-    file = os.environ.get("AWS_CONFIG_FILE", "~/.aws/config")
+    config_file = os.environ.get("AWS_CONFIG_FILE", "~/.aws/config")
     match cause:
         case boto.ProfileNotFound():
             return str(cause), "correct AWS_PROFILE; `aws configure list-profiles` lists the profiles"
@@ -74,15 +76,15 @@ def _mistake(cause: Exception) -> tuple[str, str]:
         case boto.ConfigParseError():
             return str(cause), "correct that file: look for a section that is there twice, or a byte order mark"
         case boto.ClientError():
-            return str(cause), f"use a new MFA code, or sign in again, or correct the profile's role in {file}"
+            return str(cause), f"use a new MFA code, or sign in again, or correct the profile's role in {config_file}"
         case boto.ParamValidationError() if "TokenCode" in str(cause):
             return "the MFA code is too short", "run the command again, and type all six digits"
         case EOFError():
             return "it needs an MFA code, and none was typed", "run the command in a terminal, or export credentials"
         case json.JSONDecodeError():
-            return "its credential_process prints no JSON", f"run that program by hand, or correct it in {file}"
+            return "its credential_process prints no JSON", f"run that program by hand, or correct it in {config_file}"
         case RuntimeError() if "expired" in str(cause):
-            return "your credentials have expired", SIGN_IN
-        case _ if isinstance(cause, SIGNED_OUT):
-            return str(cause), SIGN_IN
-    return str(cause), f"correct the profile in {file}, or the AWS_ variables of the environment"
+            return "your credentials have expired", SIGN_IN_ADVICE
+        case _ if isinstance(cause, SIGNED_OUT_ERRORS):
+            return str(cause), SIGN_IN_ADVICE
+    return str(cause), f"correct the profile in {config_file}, or the AWS_ variables of the environment"

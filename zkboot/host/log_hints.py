@@ -3,7 +3,7 @@
 from zkboot.settings.keys import Settings
 
 
-def where_to_look(settings: Settings) -> str:
+def format_troubleshooting_hint(settings: Settings) -> str:
     """Return the advice on which log to read and which command to run."""
     if settings.node.service == "systemd":
         return "see journalctl -u zkboot-recover and journalctl -u zookeeper, and run zkboot plan --why"
