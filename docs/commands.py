@@ -1,7 +1,7 @@
 """The text of commands.md, from the definitions of the commands in zkboot/cli/."""
 
-from zkboot.cli.command import Command, Group
-from zkboot.cli.parser import COMMANDS, EXIT_CODES, Parser
+from zkboot.cli.command import Command, HelpGroup
+from zkboot.cli.parser import COMMANDS, EXIT_CODES_HELP, Parser
 
 HEAD = """\
 # Commands
@@ -28,10 +28,10 @@ COMMON = ("--cluster NAME", "--instance ID", "--confirm CLUSTER", "--from s3://B
 
 def page() -> str:
     lines = [HEAD, f"{', '.join(f'`{usage}`' for usage in COMMON)}."]
-    for group in Group:
+    for group in HelpGroup:
         lines += ["", f"## {group.capitalize()}", "", "| command | what it does | arguments |", "|---|---|---|"]
-        lines += [f"| `{one.name}` | {one.what} | {arguments(one)} |" for one in COMMANDS.values() if one.group is group]
-    exit_codes = [line.removeprefix("  ") for line in EXIT_CODES.splitlines()[1:]]
+        lines += [f"| `{one.name}` | {one.summary} | {arguments(one)} |" for one in COMMANDS.values() if one.group is group]
+    exit_codes = [line.removeprefix("  ") for line in EXIT_CODES_HELP.splitlines()[1:]]
     return "\n".join([*lines, "", "## Exit codes", "", "```text", *exit_codes, "```", ""])
 
 

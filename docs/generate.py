@@ -13,8 +13,8 @@ from textwrap import indent
 from docs import commands, tables
 from tests.policy.scenery import Alone, Among, observe
 from zkboot.backup.manifest import backup_name_at
-from zkboot.cli import output
-from zkboot.cli.status import Figures, Next, Status, Stream
+from zkboot.cli import node_status_output
+from zkboot.cli.node_status import ServerStats, Status, StreamStatus, UpcomingTasks
 from zkboot.loop.cycle import CycleResult, format_decision_multiline
 from zkboot.loop.housekeeping_tasks import HOUSEKEEPING_TASKS
 from zkboot.policy import decide_by_table
@@ -128,9 +128,11 @@ def troubleshooting() -> str:
     """The page with its example of `zkboot status`, typed on the leader while the server of member 2 is down."""
     seen = observe(Among(server="leads", voters=("silent", "serves")))
     decision = decide_by_table(seen)
-    figures = {1: Figures("3.9.7", 0, 14, 86_400 * 9), 2: Figures(), 3: Figures("3.9.7", 0, 11, 86_400 * 9)}
-    due = Next(backup=3600 * 13, drill=86_400 * 4, audit=240)
-    told = output.status(Status(CycleResult(seen, decision, decision.reason), figures, next=due, stream=Stream(4.0, "")))
+    figures = {1: ServerStats("3.9.7", 0, 14, 86_400 * 9), 2: ServerStats(), 3: ServerStats("3.9.7", 0, 11, 86_400 * 9)}
+    due = UpcomingTasks(backup=3600 * 13, drill=86_400 * 4, audit=240)
+    told = node_status_output.format_status_text(
+        Status(CycleResult(seen, decision, decision.reason), figures, next=due, stream=StreamStatus(4.0, ""))
+    )
     shown = f"```text\n{example(told)}\n```\n"
     page = (HERE / "troubleshooting.md").read_text(encoding="utf-8")
     return re.sub(r"(<!-- status, written by `make docs` -->\n\n)```text\n(?:.*\n)*?```\n", lambda mark: mark[1] + shown, page)

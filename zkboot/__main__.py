@@ -10,18 +10,18 @@ def main(argv: list[str] | None = None) -> int:
     # Imported modules stay, so garbage collection during the imports only costs time. Long commands turn it on again.
     gc.disable()
     try:
-        if "recover" in arguments and _ends_light(arguments):
+        if "recover" in arguments and _passes_quick_check(arguments):
             return 0
         from zkboot.cli import parser
 
-        return parser.run(arguments)
+        return parser.run_command_line(arguments)
     except KeyboardInterrupt:  # during the imports: nothing was done
         return 130
     finally:
         gc.freeze()  # otherwise the interpreter would look through all modules once more at its end
 
 
-def _ends_light(arguments: list[str]) -> bool:
+def _passes_quick_check(arguments: list[str]) -> bool:
     from zkboot.loop import quick_check
 
     return quick_check.is_timer_run_on_healthy_node(arguments)

@@ -25,7 +25,7 @@ from tests.lab.user_data import user_data
 from zkboot.aws.session import get_shared_clients
 from zkboot.cli import parser
 from zkboot.monitoring.metrics_collector import SYSLOG_IDENTIFIER
-from zkboot.remote import run_command, waiting
+from zkboot.remote import rollout_wait, run_command
 
 CLUSTER = "orders"
 ROLES = ("viewer", "operator", "rescuer")  # each has the rights of those before it
@@ -40,7 +40,7 @@ class Typed(NamedTuple):
 
 def zkboot(*argv: str, cluster: str = CLUSTER) -> Typed:
     with redirect_stdout(io.StringIO()) as out, redirect_stderr(io.StringIO()) as err:
-        code = parser.run([*argv, *(("--cluster", cluster) if cluster else ())])
+        code = parser.run_command_line([*argv, *(("--cluster", cluster) if cluster else ())])
     return Typed(code, out.getvalue(), err.getvalue())
 
 
@@ -89,8 +89,8 @@ def account(network: Network | None = None) -> Iterator[Account]:
         keys = {"ACCESS_KEY_ID": ADMIN_KEY, "SECRET_ACCESS_KEY": ADMIN_SECRET, "EC2_METADATA_DISABLED": "true"}
         for name, value in {**keys, "REGION": REGION, "ENDPOINT_URL": region.endpoint}.items():
             patch.setenv(f"AWS_{name}", value)
-        patch.setattr(waiting, "AGAIN", 0.5)
-        patch.setattr(run_command, "AGAIN", 0.2)
+        patch.setattr(rollout_wait, "POLL_INTERVAL_SECONDS", 0.5)
+        patch.setattr(run_command, "POLL_INTERVAL_SECONDS", 0.2)
         get_shared_clients.cache_clear()
         region.client("logs").create_log_group(logGroupName=LOG_GROUP)
         yield region

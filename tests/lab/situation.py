@@ -1,6 +1,6 @@
 """An ensemble in which an observer is about to replace a terminated voter."""
 
-from zkboot.cli.status import Figures
+from zkboot.cli.node_status import ServerStats
 from zkboot.loop.cycle import CycleResult
 from zkboot.model import (
     Action,
@@ -56,4 +56,8 @@ SERVING = Observation(
 CHANGE = Reconfiguration((Server(4, "10.0.0.4"),), (2,), CONFIGURATION.version)
 REASON = "server 4 takes the place of server 2 (i-2 is terminated)"
 TURN = CycleResult(SERVING, Decision(6, Action.RECONFIGURE, REASON, CHANGE), REASON)
-FIGURES = {1: Figures("3.9.7", 0, 12, 400_000.0), 3: Figures("3.9.7", 2, 60, 90.0, refused=17), 4: Figures("3.9.7", None, 0, 3.0)}
+FIGURES = {
+    1: ServerStats("3.9.7", 0, 12, 400_000.0),
+    3: ServerStats("3.9.7", 2, 60, 90.0, refused=17),
+    4: ServerStats("3.9.7", None, 0, 3.0),
+}

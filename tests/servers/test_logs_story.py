@@ -14,7 +14,7 @@ import pytest
 from tests.lab.aws import CLUSTER, REGION, Node, in_pages_of, node
 from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET
 from zkboot.aws.cloudwatch_logs import LogGroup
-from zkboot.remote import progress
+from zkboot.remote import command_progress
 from zkboot.remote.request import Request
 
 GROUP = f"/zkboot/{CLUSTER}"
@@ -112,18 +112,18 @@ def test_following_goes_on_until_it_is_interrupted(found: Node) -> None:
 
 
 def test_a_command_shows_its_own_progress_once_and_does_not_depend_on_it(found: Node, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(progress, "AGAIN", 0)
+    monkeypatch.setattr(command_progress, "POLL_INTERVAL_SECONDS", 0)
     now, shown, heading = int(time.time() * 1000), list[str](), "confirmed: zkboot restore (by somebody)"
     settings = found.settings._replace(aws=found.settings.aws._replace(log_group=GROUP))
-    logged = progress.Progress(settings, "i-0e1", Request("", 0, 1, ["restore"], "plan"), now / 1000, shown.append)
+    logged = command_progress.ProgressReader(settings, "i-0e1", Request("", 0, 1, ["restore"], "plan"), now / 1000, shown.append)
     put(found, "i-0e1/zkboot-request-earlier", {now - 9000: heading, now: "of an earlier restore"})
     put(found, "i-0e1/zkboot-request-other", {now: "requested: zkboot backup", now + 1: "of a backup"})
     put(found, "i-0e1/zkboot-request-own", {now: heading, now + 1: "stopping"})
-    logged.look()
+    logged.show_new_lines()
     put(found, "i-0e1/zkboot-request-own", {now + 1: "starting"})
-    logged.look()
+    logged.show_new_lines()
     with found.region.deny("logs:FilterLogEvents", found.machine):
-        logged.look()
+        logged.show_new_lines()
     assert shown == ["stopping", "starting"]
 
 

@@ -17,7 +17,7 @@ from tests.lab.ensemble import client
 from tests.lab.machines import CHECKOUT
 from tests.lab.manual import code_blocks
 from tests.lab.servers import Machine, machines
-from zkboot.cli import status
+from zkboot.cli import node_status
 from zkboot.monitoring import metrics_collector, prometheus
 from zkboot.monitoring.metrics import METRICS
 
@@ -97,10 +97,10 @@ def test_old_figures_are_not_shown(machine: Machine) -> None:
 
 
 def test_zkboot_reads_the_decimal_numbers_of_this_provider(machine: Machine) -> None:
-    (told,) = status.ask([machine.line()], 30).values()
+    (told,) = node_status.fetch_server_stats([machine.line()], 30).values()
     assert told.version is not None and told.version.startswith("3.9.")
     assert told.behind == 0 and told.connections is not None and told.uptime is not None and told.uptime > 0
-    assert not told.unknown
+    assert not told.counters_unknown
 
 
 def test_each_query_of_the_dashboard_names_a_metric_of_the_page(machine: Machine) -> None:

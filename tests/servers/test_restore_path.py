@@ -10,7 +10,7 @@ from tests.lab import ensemble
 from tests.lab.servers import PASSWORD, Machine, machines
 from zkboot.backup import progress
 from zkboot.errors import EndedBySignal, StaleState, UsageError, ZkbootError
-from zkboot.operator.preconditions import Refused
+from zkboot.operator.preconditions import CommandRefused
 from zkboot.restore import live_subtree, subtree_restore
 from zkboot.restore.subtree_diff import SubtreePlan, ZnodeChange
 from zkboot.restore.subtree_restore import LiveEnsemble, PastSubtree, validate_path
@@ -232,7 +232,9 @@ def test_a_refusal_that_lasts_names_its_cause(server: Machine) -> None:
 
 
 def test_the_answer_names_a_znode_that_did_not_exist(server: Machine) -> None:
-    with pytest.raises(Refused, match=r"/nothing did not exist as of 1970-01-01T00:00:00Z \(transaction 0x7\): nothing was done"):
+    with pytest.raises(
+        CommandRefused, match=r"/nothing did not exist as of 1970-01-01T00:00:00Z \(transaction 0x7\): nothing was done"
+    ):
         compare(server, {}, "/nothing")
 
 

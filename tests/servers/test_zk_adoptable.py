@@ -9,7 +9,7 @@ from tests.lab.servers import Machine, machines
 from zkboot.errors import UnsupportedSetup
 from zkboot.migrate import adoption_checks
 from zkboot.model import Mode
-from zkboot.operator.preconditions import Refused
+from zkboot.operator.preconditions import CommandRefused
 from zkboot.zookeeper.config import zoo_cfg
 from zkboot.zookeeper.protocol import four_letter_words
 
@@ -51,7 +51,7 @@ def test_an_ensemble_with_zookeepers_defaults_is_taken_in_once_its_servers_can_g
         set_up(third, members, f"{zoo_cfg.FOUR_LETTER_WHITELIST_LINE}\n")
         start(second, third)
         with pytest.raises(
-            Refused,
+            CommandRefused,
             match=f"(?s)nothing was done.*server 2, 3 could not.*reconfigEnabled=true and {zoo_cfg.FOUR_LETTER_WHITELIST_LINE}",
         ):
             adoption_checks.require_adoptable(own.settings, third.address)
@@ -60,13 +60,13 @@ def test_an_ensemble_with_zookeepers_defaults_is_taken_in_once_its_servers_can_g
             more = f"maxSessionTimeout=90000\nreconfigEnabled=true\n{zoo_cfg.FOUR_LETTER_WHITELIST_LINE}, conf\n"
             set_up(machine, members, more)
         start(second, third)
-        with pytest.raises(Refused, match=r"Add these lines.*\n\[zookeeper\]\nmax_session_timeout = 90000\nIf Terraform"):
+        with pytest.raises(CommandRefused, match=r"Add these lines.*\n\[zookeeper\]\nmax_session_timeout = 90000\nIf Terraform"):
             adoption_checks.require_adoptable(own.settings, third.address)
         changes = adoption_checks.require_adoptable(own.settings, third.address, "zookeeper.max_session_timeout".__eq__)
         assert "zookeeper.max_session_timeout is 4000, and was 90000" in changes
         hidden = second.settings._replace(node=second.settings.node._replace(run_dir=str(own.root), data_dir=str(own.data)))
         (own.data / "myid").write_text("2")
-        with pytest.raises(Refused, match=rf"stop it first \(it answers at {second.address}\)"):
+        with pytest.raises(CommandRefused, match=rf"stop it first \(it answers at {second.address}\)"):
             adoption_checks.require_adoptable(hidden, third.address)
 
 

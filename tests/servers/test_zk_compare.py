@@ -9,7 +9,7 @@ import pytest
 from tests.lab.ensemble import client
 from tests.lab.gray import containers_as_go_makes_them, falsify
 from tests.lab.servers import Machine, machines
-from zkboot.cli import status
+from zkboot.cli import node_status
 from zkboot.errors import UnknownFact
 from zkboot.model import CanaryComparison, Mode, Role
 
@@ -54,5 +54,5 @@ def test_wrong_digests_of_the_leader_make_no_tree_differ(tmp_path: Path) -> None
             pulses = [member.server.probe_health(member.address) for member in (leader, observer) * 5]
             assert all(pulse.mismatches and not pulse.differs for pulse in pulses)
             assert observer.server.compare_with_leader(observer.address, leader.address).mismatches == 0
-            figures = status.ask([observer.line()], 30)[observer.number]
-            assert figures.mismatches and not status.with_pulse(figures, pulses[-1]).mismatches
+            figures = node_status.fetch_server_stats([observer.line()], 30)[observer.number]
+            assert figures.mismatches and not node_status.merge_health_probe(figures, pulses[-1]).mismatches

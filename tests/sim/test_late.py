@@ -6,7 +6,7 @@ from tests.lab.sim.director import Director
 from tests.lab.sim.ensemble import Lost
 from tests.sim.shared import leader_last
 from zkboot.model import Reconfiguration, ReportedState, Role
-from zkboot.operator import commands
+from zkboot.operator import forced_recovery
 from zkboot.record import store as records
 
 
@@ -52,7 +52,7 @@ def test_a_promise_made_for_a_command_that_was_withdrawn_is_no_lost_disk(directe
     )
     sim.power_off(holds_most)
     sim.interrupt(typing)
-    sim.command(behind, "abort", lambda: commands.abort(behind.world, sim.settings))
+    sim.command(behind, "abort", lambda: forced_recovery.abort_intent(behind.world, sim.settings))
     directed.wait(lambda: directed.record().intent is None, "withdrawn")
     directed.terminate(typing)
     sim.islands = {}

@@ -10,7 +10,7 @@ from tests.lab.sim.node import Node
 from tests.lab.sim.simulation import Simulation
 from tests.sim.shared import leader_last, to_the_last_one
 from zkboot.model import ReportedState
-from zkboot.operator import commands
+from zkboot.operator import forced_recovery
 from zkboot.record import json_format
 from zkboot.record import store as records
 
@@ -184,7 +184,11 @@ def test_a_command_tells_of_data_that_came_back_while_it_waited(directed: Direct
     directed.wait(lambda: directed.finds_too_few(old), "it finds too few")
     still = directed.reach(slow, "disk read")
     sim.command(
-        old, "reseed", lambda: commands.replace(old.world, sim.settings, lambda t: said.append(t.message), "reseed", live=False)
+        old,
+        "reseed",
+        lambda: forced_recovery.start_new_generation(
+            old.world, sim.settings, lambda t: said.append(t.message), "reseed", live=False
+        ),
     )
     directed.wait(lambda: back.said.startswith("operator command"), "the other has stopped for the command")
     directed.give_back_volumes(back)

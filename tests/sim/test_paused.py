@@ -7,7 +7,7 @@ from tests.lab.sim.director import Director
 from tests.sim.shared import leader_last
 from zkboot.loop import pause
 from zkboot.loop.cycle import log_nothing
-from zkboot.operator import commands, preconditions
+from zkboot.operator import forced_recovery, preconditions
 
 
 def test_a_member_that_can_serve_only_from_memory_does_not_leave(directed: Director) -> None:
@@ -77,7 +77,7 @@ def test_a_pause_that_cannot_be_read_still_holds_a_change_back(directed: Directo
 def test_a_command_that_could_not_finish_stops_nobody(directed: Director) -> None:
     node, *_ = nodes = directed.grow(3)
     pause.begin_pause(node.world, "c", 3600)
-    with pytest.raises(preconditions.Refused, match=r"paused until .* Type `zkboot resume`, then this command again"):
-        commands.replace(node.world, node.settings, log_nothing, "reseed", live=True)
+    with pytest.raises(preconditions.CommandRefused, match=r"paused until .* Type `zkboot resume`, then this command again"):
+        forced_recovery.start_new_generation(node.world, node.settings, log_nothing, "reseed", live=True)
     directed.run(20)
     assert directed.record().intent is None and directed.serves(*nodes), "\n".join(directed.sim.story[-10:])

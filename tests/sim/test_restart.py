@@ -9,7 +9,7 @@ from zkboot.errors import ZkbootError
 from zkboot.loop import pause
 from zkboot.model import Mode
 from zkboot.node_protocols import ServerStats
-from zkboot.operator import restart
+from zkboot.operator import rolling_restart
 from zkboot.record import store as records
 
 STEPS = ("begin restart", "stop", "configure", "end restart")
@@ -41,7 +41,7 @@ def launch_with(d: Director, wish: str) -> None:
 
 
 def typed(node: Node) -> str:
-    return restart.begin(node.world, node.settings, lambda effect: None)
+    return rolling_restart.begin_rolling_restart(node.world, node.settings, lambda effect: None)
 
 
 def finished(d: Director) -> None:
@@ -70,7 +70,9 @@ def test_each_restarts_once_and_the_leader_last(directed: Director, nodes: list[
 
 @pytest.mark.parametrize(("seconds", "said"), [(None, "one election and one snapshot"), (0.2, "about 2 s"), (11.5, "about 13 s")])
 def test_it_says_the_pause_beforehand_and_warns_of_a_long_one(seconds: float | None, said: str) -> None:
-    felt = restart.pause_of_writes([None, ServerStats(Mode.FOLLOWER, 1), ServerStats(Mode.LEADER, 1, snapshot_seconds=seconds)])
+    felt = rolling_restart.describe_write_stall(
+        [None, ServerStats(Mode.FOLLOWER, 1), ServerStats(Mode.LEADER, 1, snapshot_seconds=seconds)]
+    )
     assert said in felt and ("WARNING: clients may give up sessions of 13 s" in felt) == (seconds == 11.5)
 
 
@@ -93,7 +95,7 @@ def test_it_waits_and_can_be_cancelled(directed: Director, nodes: list[Node], st
         directed.sim.power_off(nodes[1])
     directed.run(30)
     assert why in nodes[0].said and "rolling restart" in nodes[0].said
-    restart.abort(nodes[2].world, nodes[2].settings)
+    rolling_restart.abort_rolling_restart(nodes[2].world, nodes[2].settings)
     with pytest.raises(ZkbootError, match=why):
         typed(nodes[2])
     assert not stopped and not any(directed.record().restart)

@@ -80,12 +80,14 @@ def test_zkboot_takes_the_settings_as_they_are_meant(planned: dict[str, dict[str
 
 def test_an_operators_machine_gets_the_settings_of_the_nodes(planned: dict[str, dict[str, Any]], on_the_node: Settings) -> None:
     stack = json.loads(planned["aws_ssm_parameter.stack"]["value"])
-    given = {name: stack[section].get(key) for name in discovery.SHARED for section, key in [name.split(".")]}
+    given = {name: stack[section].get(key) for name in discovery.SETTINGS_TAKEN_FROM_STACK for section, key in [name.split(".")]}
     assert [name for name, value in given.items() if value is None and not name.startswith("backup.")] == []
     remote = loading.load_settings(
         os.devnull, {"cluster": CLUSTER} | {name: str(value) for name, value in given.items() if value}
     )
-    assert attrgetter(*discovery.SHARED)(remote) == attrgetter(*discovery.SHARED)(on_the_node)
+    assert attrgetter(*discovery.SETTINGS_TAKEN_FROM_STACK)(remote) == attrgetter(*discovery.SETTINGS_TAKEN_FROM_STACK)(
+        on_the_node
+    )
     assert "preAllocSize" not in str(stack)
 
 

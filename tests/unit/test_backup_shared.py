@@ -28,7 +28,7 @@ from zkboot.backup.repository import BackupRepository
 from zkboot.backup.store import ObjectListing
 from zkboot.errors import UnknownFact
 from zkboot.model import ClusterIdentity, GenerationState, Intent
-from zkboot.operator.preconditions import Refused
+from zkboot.operator.preconditions import CommandRefused
 from zkboot.restore import planning
 from zkboot.restore.plans import RestorePlan, RestoreRequest
 from zkboot.settings.keys import Aws, Backup, Node, Settings
@@ -99,7 +99,7 @@ def choose(settings: Settings, held: Sequence[tuple[str, str]], own: str | None,
 
 
 def test_a_lost_region_is_told_whose_backups_there_are_and_what_to_type(settings: Settings) -> None:
-    with pytest.raises(Refused) as refused:
+    with pytest.raises(CommandRefused) as refused:
         choose(settings, BOTH, None)
     assert re.search(rf"`--of eu` \(its newest backup is {EU}, .* its oldest is {OLD}\) or `--of us` .*{US}", str(refused.value))
     chosen = choose(settings, BOTH, None, None, None, True, LATEST, "eu")
@@ -113,19 +113,21 @@ def test_before_the_other_region_had_any_nobody_is_asked(settings: Settings) -> 
 
 def test_without_a_backup_only_a_typed_moment_is_mentioned(settings: Settings) -> None:
     for before, then in ((LATEST, ""), (RestorePoint(timestamp=1.0), " from before then")):
-        with pytest.raises(Refused, match=f"there is no backup under s3://b/{PREFIX}{then}; zkboot backup"):
+        with pytest.raises(CommandRefused, match=f"there is no backup under s3://b/{PREFIX}{then}; zkboot backup"):
             choose(settings, BOTH if then else (), None, None, before, False)
 
 
 def test_a_known_cluster_goes_back_to_its_own_newest_unless_it_may_be_a_rehearsal(settings: Settings) -> None:
     assert choose(settings, BOTH, "eu", None, None, False).manifest.name == EU
     for adopt, moved in ((True, ""), (False, "it is a rehearsal")):
-        with pytest.raises(Refused, match="which of them you mean"):
+        with pytest.raises(CommandRefused, match="which of them you mean"):
             choose(settings, BOTH, "us", None, None, adopt, moved=moved)
 
 
 def test_a_cluster_without_a_backup_takes_the_only_others_in_when_told_to(settings: Settings) -> None:
-    with pytest.raises(Refused, match=rf"backup {EU} is of cluster orders \(eu\), but this cluster is new: nothing was done"):
+    with pytest.raises(
+        CommandRefused, match=rf"backup {EU} is of cluster orders \(eu\), but this cluster is new: nothing was done"
+    ):
         choose(settings, BOTH[:2], "new", None, None, False)
     chosen = choose(settings, BOTH[:2], "new")
     assert chosen.manifest.name == EU and all(

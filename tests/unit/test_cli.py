@@ -18,7 +18,7 @@ import pytest
 from tests.lab import processes
 from zkboot import __version__
 from zkboot.__main__ import main
-from zkboot.cli import boot_result, bucket, parser
+from zkboot.cli import boot_result, parser, restore_command
 from zkboot.errors import Halted, UnknownFact, UsageError, ZkbootError
 from zkboot.host.clock import SystemClock
 from zkboot.legacy import commands as compat
@@ -47,10 +47,12 @@ def settings_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 def test_options_stand_before_or_after_the_command() -> None:
-    options = parser.parse(["--set", "cluster=a", "--json", "config", "--set", "aws.region=eu-west-1", "--config", "/x"])
+    options = parser.parse_command_line(
+        ["--set", "cluster=a", "--json", "config", "--set", "aws.region=eu-west-1", "--config", "/x"]
+    )
     assert (options.command, options.config, options.json, options.debug) == ("config", "/x", True, False)
     assert options.set == {"cluster": "a", "aws.region": "eu-west-1"}
-    options = parser.parse(["--cluster", "backup", "status"])
+    options = parser.parse_command_line(["--cluster", "backup", "status"])
     assert (options.command, options.cluster) == ("status", "backup")
 
 
@@ -74,17 +76,17 @@ def test_a_wrong_command_line_ends_with_2_and_the_next_step(
 
 def test_a_member_is_named_by_no_shortened_address_and_without_a_port() -> None:
     for host in ("10.0.1.4", "fd00::4", "zk_1.internal."):
-        assert parser.parse(["adopt", "--through", host]).through == host
+        assert parser.parse_command_line(["adopt", "--through", host]).through == host
     for host in ("10.0.4", "10.0.1.4:2181", "zk-1:2181"):
         with pytest.raises(UsageError, match=f"{host}: write a name or a whole IP address without a port, such as 10.0.1.4"):
-            parser.parse(["adopt", "--through", host])
+            parser.parse_command_line(["adopt", "--through", host])
 
 
 @pytest.mark.parametrize("typed", ["", "yesterday"])
 def test_a_moment_that_is_none_is_refused_before_the_bucket_is_read(
     typed: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr(bucket, "_past", lambda options: pytest.fail("the bucket is read"))
+    monkeypatch.setattr(restore_command, "_past", lambda options: pytest.fail("the bucket is read"))
     assert main(["show", "/a", "--at", typed]) == 2
     assert f"{typed!r} is no time and no transaction" in capsys.readouterr().err
 
@@ -101,7 +103,7 @@ def test_help_teaches_with_an_example_and_the_exit_codes(name: str, capsys: pyte
     assert ended.value.code == 0
     told = capsys.readouterr().out
     assert f"example:\n  zkboot {name}" in told and "4  halted" in told
-    assert parser.parse(shlex.split(parser.COMMANDS[name].example)[1:]).command == name
+    assert parser.parse_command_line(shlex.split(parser.COMMANDS[name].example)[1:]).command == name
 
 
 def test_help_groups_the_commands_and_imports_nothing_slow() -> None:
@@ -125,20 +127,20 @@ def test_help_groups_the_commands_and_imports_nothing_slow() -> None:
 def test_an_error_on_purpose_is_one_message_and_its_code(
     error: ZkbootError, code: int, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    assert parser.guarded(lambda: _raise(error), []) == code
+    assert parser.run_with_error_handling(lambda: _raise(error), []) == code
     assert capsys.readouterr().err == "zkboot: a\n"
 
 
 def test_an_error_for_a_machine_is_one_object(capsys: pytest.CaptureFixture[str]) -> None:
-    assert parser.guarded(lambda: _raise(Halted("a; b", "do c; then d")), ["--json"]) == 4
+    assert parser.run_with_error_handling(lambda: _raise(Halted("a; b", "do c; then d")), ["--json"]) == 4
     assert json.loads(capsys.readouterr().err) == {"error": "a; b; do c; then d", "next_step": "do c; then d", "exit_code": 4}
 
 
 def test_a_bug_is_called_one_and_shows_its_traceback_only_on_demand(capsys: pytest.CaptureFixture[str]) -> None:
-    assert parser.guarded(lambda: _raise(KeyError("x")), []) == 1
+    assert parser.run_with_error_handling(lambda: _raise(KeyError("x")), []) == 1
     err = capsys.readouterr().err
     assert err.startswith("zkboot: this is a bug in zkboot: KeyError: 'x'; please report it") and "Traceback" not in err
-    assert parser.guarded(lambda: _raise(KeyError("x")), ["--debug"]) == 1
+    assert parser.run_with_error_handling(lambda: _raise(KeyError("x")), ["--debug"]) == 1
     assert "Traceback" in capsys.readouterr().err
 
 
@@ -152,7 +154,7 @@ def test_a_bug_is_called_one_and_shows_its_traceback_only_on_demand(capsys: pyte
     ],
 )
 def test_only_what_the_timer_repeats_goes_on_by_itself(argv: list[str], left: str, capsys: pytest.CaptureFixture[str]) -> None:
-    parser.guarded(lambda: signal.raise_signal(signal.SIGTERM) or 0, argv)
+    parser.run_with_error_handling(lambda: signal.raise_signal(signal.SIGTERM) or 0, argv)
     assert f"ended by SIGTERM; {left}" in capsys.readouterr().err
 
 
@@ -168,7 +170,7 @@ def test_a_restore_that_is_ended_while_it_looks_for_its_backup_has_stopped_nobod
 def test_a_signal_ends_with_one_sentence(number: signal.Signals, capsys: pytest.CaptureFixture[str]) -> None:
     inherited = signal.signal(number, signal.default_int_handler)  # the process that started the tests may ignore this signal
     try:
-        assert parser.guarded(lambda: signal.raise_signal(number) or 0, []) == 128 + number
+        assert parser.run_with_error_handling(lambda: signal.raise_signal(number) or 0, []) == 128 + number
         assert capsys.readouterr().err == f"zkboot: ended by {number.name}; the next turn goes on from here\n"
         assert signal.getsignal(number) is signal.default_int_handler
     finally:
@@ -179,14 +181,14 @@ def test_ctrl_c_during_the_imports_shows_no_traceback(monkeypatch: pytest.Monkey
     def interrupted(argv: list[str]) -> int:
         raise KeyboardInterrupt
 
-    monkeypatch.setattr(parser, "run", interrupted)
+    monkeypatch.setattr(parser, "run_command_line", interrupted)
     assert main(["status"]) == 130
 
 
 def test_what_nohup_has_started_outlives_its_terminal() -> None:
     before = signal.signal(signal.SIGHUP, signal.SIG_IGN)
     try:
-        assert parser.guarded(lambda: signal.raise_signal(signal.SIGHUP) or 7, []) == 7
+        assert parser.run_with_error_handling(lambda: signal.raise_signal(signal.SIGHUP) or 7, []) == 7
     finally:
         signal.signal(signal.SIGHUP, before)
 
@@ -254,7 +256,7 @@ def test_version(capsys: pytest.CaptureFixture[str]) -> None:
 def test_the_boot_says_why_tls_is_off_unasked(
     flags: list[str], warned: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr(boot_result, "serving", lambda settings: "serving as leader")
+    monkeypatch.setattr(boot_result, "describe_serving_role", lambda settings: "serving as leader")
     monkeypatch.setattr("zkboot.host.timers.enable_timers", lambda settings: ())
     assert main(["timers", "--set", f"node.conf_dir={tmp_path}/conf", *flags]) == 0
     assert ("WARNING: TLS is off, because" in capsys.readouterr().out) == warned
@@ -441,7 +443,7 @@ def called(monkeypatch: pytest.MonkeyPatch) -> list[argparse.Namespace]:
     calls: list[argparse.Namespace] = []
 
     def record(argv: list[str]) -> int:
-        calls.append(parser.parse(argv))
+        calls.append(parser.parse_command_line(argv))
         return 0
 
     monkeypatch.setattr(compat, "main", record)

@@ -3,15 +3,15 @@
 import json
 
 from tests.lab.situation import DATA, FIGURES, IDENTITY, INSTANCES, MEMBERS, REASON, RECORD, SERVING, TURN
-from zkboot.cli import output
-from zkboot.cli.status import Next, Status
+from zkboot.cli import node_status_output
+from zkboot.cli.node_status import Status, UpcomingTasks
 from zkboot.loop.cycle import CycleResult
 from zkboot.model import Action, Decision, Disk, DiskState, GenerationOrigin, Group, Report, ReportedState, ServerProcess, Unknown
 
 
 def test_status_shows_the_ensemble_its_members_and_this_node() -> None:
-    told = Status(TURN, FIGURES | {3: FIGURES[3]._replace(refused=0)}, next=Next(80_000.0, None, 0.0))
-    assert output.status(told).splitlines() == [
+    told = Status(TURN, FIGURES | {3: FIGURES[3]._replace(refused=0)}, next=UpcomingTasks(80_000.0, None, 0.0))
+    assert node_status_output.format_status_text(told).splitlines() == [
         "cluster demo (c1): generation 2, created; record revision 17",
         "quorum: server 1 leads, 2 of 3 voters serve; 0 more may fail; configuration 0x200000010",
         "  id  role      address   instance  zone        server  version  behind  clients  up for  instance is",
@@ -32,25 +32,29 @@ def test_status_says_that_clients_have_reached_a_limit() -> None:
         "server 3 has refused 17 connections since it started: one client address had as many as"
         " zookeeper.max_client_cnxns allows; `zkboot logs --since 1d --instance i-3` names the address"
     )
-    assert said in output.status(Status(TURN, FIGURES)).splitlines()
-    assert "refused" not in output.status(Status(TURN))
-    assert json.loads(output.status_json(Status(TURN, FIGURES)))["refused_connections"] == {"3": 17}
+    assert said in node_status_output.format_status_text(Status(TURN, FIGURES)).splitlines()
+    assert "refused" not in node_status_output.format_status_text(Status(TURN))
+    assert json.loads(node_status_output.format_status_json(Status(TURN, FIGURES)))["refused_connections"] == {"3": 17}
 
 
 def test_status_warns_if_one_zone_has_the_majority() -> None:
     record = RECORD._replace(members=MEMBERS | {3: MEMBERS[3]._replace(zone="eu-west-1a")})
     group = Group(4, INSTANCES | {"i-3": INSTANCES["i-3"]._replace(zone="eu-west-1a")}, True, 1000.0, zone_count=3)
     crowded = TURN._replace(observation=SERVING._replace(record=record, group=group))
-    assert "WARNING: most voters are in eu-west-1a, so the ensemble stops" in output.status(Status(crowded))
+    assert "WARNING: most voters are in eu-west-1a, so the ensemble stops" in node_status_output.format_status_text(
+        Status(crowded)
+    )
 
 
 def test_status_says_what_a_new_generation_may_lack() -> None:
     turn = TURN._replace(observation=SERVING._replace(record=RECORD._replace(origin=GenerationOrigin(0.0, 0x2A))))
-    assert "writes after transaction 0x2a may be missing" in output.status(Status(turn))
+    assert "writes after transaction 0x2a may be missing" in node_status_output.format_status_text(Status(turn))
 
 
 def test_status_names_a_tree_that_differs_and_a_failed_drill() -> None:
-    shown = output.status(Status(TURN, FIGURES | {3: FIGURES[3]._replace(mismatches=2)}, drill_failure="the drill failed"))
+    shown = node_status_output.format_status_text(
+        Status(TURN, FIGURES | {3: FIGURES[3]._replace(mismatches=2)}, drill_failure="the drill failed")
+    )
     assert "WARNING: the tree of server 3 differed" in shown and "WARNING: the drill failed" in shown
 
 
@@ -66,7 +70,9 @@ def test_without_a_quorum_status_shows_what_the_members_report() -> None:
         group=Unknown("EC2 does not answer"),
         terminating=Unknown("no metadata"),
     )
-    shown = output.status(Status(CycleResult(seen, Decision(11, Action.WAIT, "waiting"), "waiting"))).splitlines()
+    shown = node_status_output.format_status_text(
+        Status(CycleResult(seen, Decision(11, Action.WAIT, "waiting"), "waiting"))
+    ).splitlines()
     assert "quorum: none was found" in shown
     assert "  2   voter     10.0.0.2  i-2       eu-west-1b  ?       unknown" in shown
     assert shown[7:] == [
@@ -91,7 +97,9 @@ def test_unknown_facts_are_shown_as_such_and_nothing_is_made_of_them() -> None:
         disk=Disk(DiskState.UNKNOWN, "not mounted", promised=True),
         server=ServerProcess(True, 5.0),
     )
-    assert output.status(Status(CycleResult(seen, Decision(11, Action.WAIT, "waiting"), "waiting"))).splitlines() == [
+    assert node_status_output.format_status_text(
+        Status(CycleResult(seen, Decision(11, Action.WAIT, "waiting"), "waiting"))
+    ).splitlines() == [
         "cluster demo: the record is unknown: no answer",
         "quorum: unknown: no answer",
         "reports: unknown: no answer",
@@ -105,7 +113,9 @@ def test_unknown_facts_are_shown_as_such_and_nothing_is_made_of_them() -> None:
 
 def test_before_the_first_record() -> None:
     seen = SERVING._replace(record=None, quorum=None, disk=Disk(DiskState.EMPTY), server=ServerProcess(False))
-    assert output.status(Status(CycleResult(seen, Decision(13, Action.WAIT, "waiting"), "waiting"))).splitlines() == [
+    assert node_status_output.format_status_text(
+        Status(CycleResult(seen, Decision(13, Action.WAIT, "waiting"), "waiting"))
+    ).splitlines() == [
         "cluster demo: no record yet",
         "quorum: none was found",
         "group: 3 instances in service or on their way, 4 desired; registered: none",
@@ -115,4 +125,7 @@ def test_before_the_first_record() -> None:
 
 
 def test_a_turn_that_saw_nothing_is_a_plan_alone() -> None:
-    assert output.status(Status(CycleResult(None, Decision(0, Action.WAIT, "a"), "a"))) == "next turn (row 0, wait): a"
+    assert (
+        node_status_output.format_status_text(Status(CycleResult(None, Decision(0, Action.WAIT, "a"), "a")))
+        == "next turn (row 0, wait): a"
+    )

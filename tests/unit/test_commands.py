@@ -25,8 +25,8 @@ from zkboot.model import (
     ServerProcess,
     Unknown,
 )
-from zkboot.operator import commands, member_stop, preconditions
-from zkboot.operator.preconditions import Refused
+from zkboot.operator import forced_recovery, member_stop, preconditions
+from zkboot.operator.preconditions import CommandRefused
 from zkboot.settings.keys import Aws, Settings
 
 # One of three voters is dead, and two are alive.
@@ -36,8 +36,8 @@ GONE = Group(3, {i: instance._replace(state="terminated") for i, instance in INS
 
 def refused(seen: Observation, command: str = "reseed") -> str:
     """Return the refusal. It comes before the command uses the world or the settings."""
-    with pytest.raises(Refused) as found:
-        commands.intend(None, None, ObservedState(seen, ""), command, False, "")  # type: ignore[arg-type]
+    with pytest.raises(CommandRefused) as found:
+        forced_recovery.write_intent(None, None, ObservedState(seen, ""), command, False, "")  # type: ignore[arg-type]
     return str(found.value)
 
 
@@ -92,14 +92,14 @@ def test_what_is_given_up_is_said_in_zxids() -> None:
     for who, report in reports.items():
         seen = ALONE._replace(reports=reports | {who: report._replace(holds=ReportedState.DATA)})
         turn, intent = TURN._replace(observation=seen), Intent("reseed", who, "", 0.0)
-        told[who] = commands.what_is_lost(None, turn, intent)  # type: ignore[arg-type]
+        told[who] = forced_recovery.describe_data_loss(None, turn, intent)  # type: ignore[arg-type]
     assert told["i-3"] == "continuing from the data of i-3, up to transaction 0x300000042: no living member has newer data"
     assert told["i-1"] == (
         "continuing from the data of i-1, up to transaction 0x300000040: newer data of i-3 (0x300000042) leaves the ensemble; "
         "it stays in their archives for at least a week"
     )
     turn = TURN._replace(observation=ALONE._replace(reports=reports))
-    without_view = commands.what_is_lost(None, turn, Intent("reseed", "i-1", "", 0.0))  # type: ignore[arg-type]
+    without_view = forced_recovery.describe_data_loss(None, turn, Intent("reseed", "i-1", "", 0.0))  # type: ignore[arg-type]
     assert "i-3 (0x300000042) leaves the ensemble" in without_view, (
         "all members have stopped by then: what is not known ends nothing"
     )
@@ -113,13 +113,15 @@ def test_a_restore_whose_backup_is_gone_by_the_time_all_have_stopped_is_withdraw
 
     record = RECORD._replace(intent=Intent("restore", "i-1", "b/20261122T104700Z", 0.0))
     stopped, written = ALONE._replace(record=record, reports={}), list[ClusterRecord]()
-    monkeypatch.setattr(commands, "follow", lambda *_: TURN._replace(observation=stopped))
-    monkeypatch.setattr(commands, "observe_cluster", lambda *_: ObservedState(stopped, "etag"))
+    monkeypatch.setattr(forced_recovery, "wait_for_members_to_stop", lambda *_: TURN._replace(observation=stopped))
+    monkeypatch.setattr(forced_recovery, "observe_cluster", lambda *_: ObservedState(stopped, "etag"))
     monkeypatch.setattr("zkboot.record.store.replace_record", lambda store, cluster, new, etag: written.append(new))
     disk, backups = SimpleNamespace(load=dict), SimpleNamespace(backup=gone)
     world, settings = SimpleNamespace(clock=SystemClock(), store=None, disk=disk, backups=backups), Settings("demo", Aws("b"))
-    with pytest.raises(Refused, match=r"is gone: `restore` from i-1 is canceled; the members start again with their own data"):
-        commands.carry_out(world, settings, lambda turn: None, record, stopped)  # type: ignore[arg-type]
+    with pytest.raises(
+        CommandRefused, match=r"is gone: `restore` from i-1 is canceled; the members start again with their own data"
+    ):
+        forced_recovery.stop_members_and_become_seed(world, settings, lambda turn: None, record, stopped)  # type: ignore[arg-type]
     assert written == [record._replace(intent=None)]
 
 
@@ -147,10 +149,10 @@ def test_a_signal_says_what_it_leaves_behind_at_that_moment(at: str, left: str, 
         "bootstrap": 0,
     }
     for name, result in steps.items():
-        monkeypatch.setattr(commands, name, end if name == at else lambda *_, result=result: result)
+        monkeypatch.setattr(forced_recovery, name, end if name == at else lambda *_, result=result: result)
     world: Any = SimpleNamespace(disk=SimpleNamespace(load=dict), clock=SystemClock())
     with pytest.raises(EndedBySignal) as ended:
-        commands.replace(world, Settings("demo", Aws("b")), lambda turn: None, "reseed", False)
+        forced_recovery.start_new_generation(world, Settings("demo", Aws("b")), lambda turn: None, "reseed", False)
     assert ended.value.remaining_work.endswith(left)
 
 
@@ -162,15 +164,15 @@ def test_a_command_whose_first_write_got_no_answer_may_have_stopped_members(monk
     world: Any = SimpleNamespace(store=None)
     seen = ObservedState(ALONE._replace(group=GONE, server=ServerProcess(False)), "")
     with pytest.raises(UnknownFact, match="timed out; members that have read the command " + re.escape(STOPPED)):
-        commands.intend(world, Settings("demo", Aws("b")), seen, "reseed", True, "")
+        forced_recovery.write_intent(world, Settings("demo", Aws("b")), seen, "reseed", True, "")
 
 
 def test_members_that_do_not_stop_are_named_while_they_serve() -> None:
     record = RECORD._replace(intent=Intent("reseed", "i-1", "", 0.0))
     serving = TURN._replace(observation=SERVING._replace(record=record))
-    assert member_stop.missing_members(serving, record) == ["i-1", "i-3", "i-4"]
+    assert member_stop.find_members_not_yet_stopped(serving, record) == ["i-1", "i-3", "i-4"]
     unknown = TURN._replace(observation=ALONE._replace(record=record, group=Unknown("ec2: throttled")))
-    assert member_stop.missing_members(unknown, record) == Unknown("ec2: throttled")
+    assert member_stop.find_members_not_yet_stopped(unknown, record) == Unknown("ec2: throttled")
 
 
 def test_what_has_begun_meanwhile_is_not_canceled(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -182,11 +184,11 @@ def test_what_has_begun_meanwhile_is_not_canceled(monkeypatch: pytest.MonkeyPatc
     def late(*_: object) -> None:
         raise StaleState("another node wrote the record first")
 
-    monkeypatch.setattr(commands, "observe_cluster", lambda *_: ObservedState(ALONE._replace(record=next(looks)), ""))
+    monkeypatch.setattr(forced_recovery, "observe_cluster", lambda *_: ObservedState(ALONE._replace(record=next(looks)), ""))
     monkeypatch.setattr("zkboot.record.store.replace_record", late)
     world: Any = SimpleNamespace(disk=SimpleNamespace(load=dict), clock=SystemClock(), store=None)
-    with pytest.raises(Refused, match="i-1 has already begun generation 3: nothing was canceled"):
-        commands.abort(world, Settings("demo", Aws("b")))
+    with pytest.raises(CommandRefused, match="i-1 has already begun generation 3: nothing was canceled"):
+        forced_recovery.abort_intent(world, Settings("demo", Aws("b")))
 
 
 def test_without_a_record_the_next_step_is_named() -> None:
@@ -198,4 +200,4 @@ def test_a_record_that_cannot_be_read_is_unknown_and_may_be_tried_again() -> Non
     with pytest.raises(
         UnknownFact, match="nothing was done, because the cluster's record could not be read: s3:GetObject: throttled"
     ):
-        preconditions.known_record(ObservedState(seen, ""))
+        preconditions.require_record(ObservedState(seen, ""))

@@ -13,7 +13,7 @@ from zkboot.backup.backup_location import BackupLocation, parse_location
 from zkboot.backup.manifest import CURRENT_SUFFIX, DIFFERS_SUFFIX, DRILLED_SUFFIX
 from zkboot.backup.repository import BackupRepository
 from zkboot.backup.store import ReadOnlyStore
-from zkboot.cli import places
+from zkboot.cli import backup_selection
 from zkboot.errors import DamagedData, UsageError
 from zkboot.model import ClusterIdentity
 from zkboot.restore import stream_continuity
@@ -91,12 +91,14 @@ def test_a_segment_that_inflates_too_far_is_damaged(monkeypatch: pytest.MonkeyPa
 
 def test_a_place_keeps_its_time(monkeypatch: pytest.MonkeyPatch) -> None:
     """`zkboot status` prints this form."""
-    monkeypatch.setattr(places, "_settings_for", lambda *_: SETTINGS)
+    monkeypatch.setattr(backup_selection, "_load_settings_for_location", lambda *_: SETTINGS)
     typed = f"s3://copies@{BEGAN}/{BACKUPS}"
     for as_of in (None, str(BEGAN)):
-        assert places.opened(Namespace(place=typed, as_of=as_of))[1].location == BackupLocation("copies", BACKUPS, BEGAN)
+        assert backup_selection.open_selected_repository(Namespace(place=typed, as_of=as_of))[1].location == BackupLocation(
+            "copies", BACKUPS, BEGAN
+        )
     with pytest.raises(UsageError, match="and --as-of another one"):
-        places.opened(Namespace(place=typed, as_of="1h ago"))
+        backup_selection.open_selected_repository(Namespace(place=typed, as_of="1h ago"))
 
 
 @pytest.mark.parametrize("text", ["s3://B_/backups/test/", "s3://copies/control/test/"])

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from tests.lab.situation import RECORD, SCOPE, SERVING
-from zkboot.cli import overview, shared
-from zkboot.cli.hints import Hints
+from zkboot.cli import command_support, remote_status_output
+from zkboot.cli.command_hints import HintRewriter
 from zkboot.errors import SettingsError, UnknownFact
 from zkboot.loop import cycle_commands
 from zkboot.loop.blockers import find_blocker
@@ -21,8 +21,8 @@ from zkboot.model import Action, ConditionAge, Decision, Mode, Observation, Serv
 from zkboot.monitoring import metrics_collector
 from zkboot.node_protocols import JoinDiagnostics
 from zkboot.policy.terms import CONDITION_SERVER_NOT_SERVING
-from zkboot.remote import reasons, verdict, waiting
-from zkboot.remote.facts import Activity, Facts, Member
+from zkboot.remote import cluster_health, health_reasons, rollout_wait
+from zkboot.remote.cluster_facts import ClusterFacts, GroupInstance, ScalingActivity
 from zkboot.settings.keys import Aws, Node, Settings
 from zkboot.zookeeper.data import node_state_file
 from zkboot.zookeeper.process.join_diagnostics import extract_last_errors
@@ -33,12 +33,15 @@ BLOCKED = WAITS | {"Code": "blocked", "Detail": "the cause"}
 CRASHES = WAITS | {"Code": "crash_loop", "Detail": "its server ends"}
 
 
-def refreshing(*metrics: dict[str, Any], age: float = 400, **fields: Any) -> Facts:
+def refreshing(*metrics: dict[str, Any], age: float = 400, **fields: Any) -> ClusterFacts:
     """An ensemble of one, and a successor that was launched `age` seconds ago and has sent these metrics."""
-    sent = {"metrics": metrics[-1] if metrics else {}, "reasons": tuple(map(reasons.of_metrics, metrics))}
-    members = Member("i-1", "a", "InService", metrics=LEADS), Member("i-2", "b", "Pending:Wait")._replace(**sent, **fields)
-    launch = Activity("Launching a new EC2 instance: i-2", "MidLifecycleAction", "", 1000 - age)
-    return Facts("orders", 1000, 1, members, RECORD, activities=(launch,))
+    sent = {"metrics": metrics[-1] if metrics else {}, "reasons": tuple(map(health_reasons.parse_reason_from_metrics, metrics))}
+    members = (
+        GroupInstance("i-1", "a", "InService", metrics=LEADS),
+        GroupInstance("i-2", "b", "Pending:Wait")._replace(**sent, **fields),
+    )
+    launch = ScalingActivity("Launching a new EC2 instance: i-2", "MidLifecycleAction", "", 1000 - age)
+    return ClusterFacts("orders", 1000, 1, members, RECORD, activities=(launch,))
 
 
 # The facts, the health, what `status` and a wait say, and whether a wait that began at 900 ends.
@@ -59,17 +62,19 @@ CASES = {
 @pytest.mark.parametrize("case", CASES)
 def test_status_and_a_wait_have_the_instances_own_words(case: str) -> None:
     facts, health, words, ends = CASES[case]
-    shown = overview.status(facts)
+    shown = remote_status_output.format_status_text(facts)
     assert shown.count(words) == 1 and shown.splitlines()[-1].startswith(f"{health}: ")
-    assert any(verdict.obstacles(facts, 900, 900)) == ends
+    assert any(cluster_health.find_rollout_blockers(facts, 900, 900)) == ends
     with pytest.raises(UnknownFact) as timeout:
-        waiting.wait(lambda: facts, print, 0)
+        rollout_wait.wait_until_settled(lambda: facts, print, 0)
     assert words in timeout.value.problem and "`zkboot logs --instance i-2`" in timeout.value.next_step
 
 
 def test_a_member_in_service_that_is_blocked_is_named_but_ends_no_wait() -> None:
     facts = refreshing(BLOCKED, BLOCKED, lifecycle="InService")._replace(desired=2)
-    assert "i-2 does not serve: the cause" in overview.status(facts) and not any(verdict.obstacles(facts))
+    assert "i-2 does not serve: the cause" in remote_status_output.format_status_text(facts) and not any(
+        cluster_health.find_rollout_blockers(facts)
+    )
 
 
 @pytest.mark.parametrize(
@@ -80,7 +85,7 @@ def test_a_member_in_service_that_is_blocked_is_named_but_ends_no_wait() -> None
     ],
 )
 def test_a_hint_leads_to_the_instance_that_it_is_about(said: str, speaker: str) -> None:
-    assert "--cluster c --instance i-b" in Hints("c").text(said, speaker)
+    assert "--cluster c --instance i-b" in HintRewriter("c").rewrite_text(said, speaker)
 
 
 class Ports(JoinDiagnostics):
@@ -135,8 +140,8 @@ def test_settings_that_do_not_fit_the_node_reach_the_metrics(tmp_path: Path, mon
     settings, sent = Settings("demo", Aws("bucket", log_group="logs"), node=Node(state_dir=str(tmp_path))), []
     disk = SimpleNamespace(load=dict, save=lambda state: node_state_file.write_node_state(settings.node, state))
     world = SimpleNamespace(disk=disk, clock=SimpleNamespace(boot_id=str), metadata=SimpleNamespace(me=lambda: SERVING.me))
-    monkeypatch.setattr(shared, "settings_of", lambda options: settings)
-    monkeypatch.setattr(shared, "world", lambda settings: world)
+    monkeypatch.setattr(command_support, "load_command_settings", lambda options: settings)
+    monkeypatch.setattr(command_support, "build_world", lambda settings: world)
     monkeypatch.setattr(metrics_collector, "collect_metrics", lambda *_: ())
     monkeypatch.setattr(metrics_collector, "send_to_journal", lambda line, *_: sent.append(json.loads(line)))
 
@@ -144,8 +149,10 @@ def test_settings_that_do_not_fit_the_node_reach_the_metrics(tmp_path: Path, mon
         raise SettingsError("the heap is too large")
 
     with pytest.raises(SettingsError):
-        shared.loop(Namespace(json=False), refuse)
-    assert "i-2 cannot join: the heap is too large" in overview.status(refreshing(sent[-1] | {"Time": 990}))
+        command_support.run_loop_under_node_lock(Namespace(json=False), refuse)
+    assert "i-2 cannot join: the heap is too large" in remote_status_output.format_status_text(
+        refreshing(sent[-1] | {"Time": 990})
+    )
 
 
 @pytest.mark.parametrize(

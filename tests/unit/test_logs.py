@@ -252,7 +252,7 @@ def followed(group: Group, monkeypatch: pytest.MonkeyPatch) -> list[str]:
     monkeypatch.setattr(log_search, "time", SimpleNamespace(time=lambda: NOW / 1000, sleep=group.sleep))
     told: list[str] = []
     with suppress(KeyboardInterrupt):
-        for event in log_search.tell(log_search.Asked(Aws("b"), "g", NOW - 3_600_000, None, "", "", True)):
+        for event in log_search.search_events(log_search.LogQuery(Aws("b"), "g", NOW - 3_600_000, None, "", "", True)):
             told.append(event.id)
     return told
 
@@ -332,15 +332,15 @@ def test_decisions_and_trouble_are_told_unless_more_is_asked_for(
     group = Group()
     group.there = [StoredLogEvent(str(at), stream, NOW + at, said) for at, (stream, said) in enumerate(TROUBLE + REST)]
     monkeypatch.setattr(log_search, "LogGroup", lambda *_: group)
-    question = log_search.Asked(Aws("b"), "g", 0, None, "", "", follow=False)._replace(**chosen)
-    assert [(told.stream, told.message) for told in log_search.tell(question)] == list(messages)
+    question = log_search.LogQuery(Aws("b"), "g", 0, None, "", "", follow=False)._replace(**chosen)
+    assert [(told.stream, told.message) for told in log_search.search_events(question)] == list(messages)
 
 
 # --- allowed options
 
 
-def asked(*argv: str) -> log_search.Asked:
-    return log_search.of_options(parser.parse(["logs", *argv]))
+def asked(*argv: str) -> log_search.LogQuery:
+    return log_search.build_log_query(parser.parse_command_line(["logs", *argv]))
 
 
 def test_anywhere_the_cluster_and_the_region_are_enough(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -380,19 +380,19 @@ def test_what_cannot_be_asked_is_said_with_the_next_step(
     [("90s", 90), ("30m", 1800), ("2h", 7200), ("3d", 259_200), ("2026-11-22T13:31:22Z", 0.127), ("2026-11-22T13:31:22", 0.127)],
 )
 def test_an_instant_is_a_time_ago_or_itself(text: str, ago: float) -> None:
-    assert log_search.instant_of(text, NOW / 1000) == NOW - round(ago * 1000)
+    assert log_search.parse_time_to_ms(text, NOW / 1000) == NOW - round(ago * 1000)
 
 
 @pytest.mark.parametrize("text", ["99999d", "1966-11-22"])
 def test_before_1970_there_are_no_logs(text: str) -> None:
-    assert log_search.instant_of(text, NOW / 1000) == 0
+    assert log_search.parse_time_to_ms(text, NOW / 1000) == 0
 
 
 def test_without_a_line_the_operator_learns_what_to_check(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr(log_search, "tell", lambda asked: iter(()))
-    assert parser.run(["logs", "--cluster", "orders", "--region", "eu-west-1", "--unit", "zkboot"]) == 0
+    monkeypatch.setattr(log_search, "search_events", lambda asked: iter(()))
+    assert parser.run_command_line(["logs", "--cluster", "orders", "--region", "eu-west-1", "--unit", "zkboot"]) == 0
     printed = capsys.readouterr()
     assert printed.out == "" and "log group /zkboot/orders matches, with --since 1h: go further back" in printed.err
 
@@ -400,7 +400,7 @@ def test_without_a_line_the_operator_learns_what_to_check(
 def test_each_line_says_whose_it_is_and_has_its_time_once() -> None:
     told = StoredLogEvent("1", "i-1/zookeeper", 0, "2026-11-22 13:31:22,127 [myid:] WARN  a\n1970-01-01T00:00:00.000Z i-2 b")
     begins = "1970-01-01T00:00:00.000Z i-1 zookeeper: "
-    assert log_search.as_text(told).splitlines() == [f"{begins}WARN  a", f"{begins}1970-01-01T00:00:00.000Z i-2 b"]
+    assert log_search.format_event_text(told).splitlines() == [f"{begins}WARN  a", f"{begins}1970-01-01T00:00:00.000Z i-2 b"]
 
 
 @pytest.mark.parametrize("everything", [False, True])
@@ -411,5 +411,5 @@ def test_the_warnings_of_each_election_need_all(everything: bool, monkeypatch: p
     trouble = [f"{warns}Cannot open channel to 1", "java.net.SocketTimeoutException: Connect timed out"]
     events = [StoredLogEvent(text, "i-1/zookeeper", 0, text) for text in routine + trouble]
     monkeypatch.setattr(log_search.LogGroup, "read_events", lambda *_: events)
-    asked = log_search.Asked(Aws("", region="eu-west-1"), "group", 0, None, "", "", False, everything)
-    assert [told.message for told in log_search.tell(asked)] == routine * everything + trouble
+    asked = log_search.LogQuery(Aws("", region="eu-west-1"), "group", 0, None, "", "", False, everything)
+    assert [told.message for told in log_search.search_events(asked)] == routine * everything + trouble

@@ -14,7 +14,7 @@ from botocore.exceptions import UnknownServiceError
 from botocore.utils import ArgumentGenerator
 
 from tests.lab.manual import code_lines
-from zkboot.cli.parser import COMMANDS, parse
+from zkboot.cli.parser import COMMANDS, parse_command_line
 from zkboot.settings.keys import KEYS, SECTIONS
 
 CHECKOUT = Path(__file__).parents[2]
@@ -49,7 +49,7 @@ def test_each_command_of_zkboot_parses(page: Path) -> None:
         if arguments[1:] in ([], ["--help"]):  # the text may name a command without its arguments
             assert arguments[0] in {*COMMANDS, "COMMAND", "--help"}
         elif arguments[0] != "COMMAND":
-            parse([word for word in arguments if word != "…"])
+            parse_command_line([word for word in arguments if word != "…"])
 
 
 @pages

@@ -28,7 +28,7 @@ from zkboot.backup.manifest import (
 from zkboot.backup.moved_marker import MovedMarker, MoveReason
 from zkboot.backup.repository import IMPORT_MODE, BackupRepository
 from zkboot.backup.store import ReadOnlyStore
-from zkboot.cli import moves, parser
+from zkboot.cli import cluster_move, parser
 from zkboot.errors import AccessDenied, UnknownFact
 from zkboot.host.clock import SystemClock
 from zkboot.model import (
@@ -41,7 +41,7 @@ from zkboot.model import (
     ReportedState,
     Server,
 )
-from zkboot.operator.preconditions import Refused
+from zkboot.operator.preconditions import CommandRefused
 from zkboot.restore import planning, plans
 from zkboot.restore.active_cluster import NoEvidence
 from zkboot.settings.keys import Aws, Backup, Node, Settings
@@ -288,16 +288,16 @@ def typed(monkeypatch: pytest.MonkeyPatch) -> Callable[..., int]:
     def type_at(site: Site, *more: str) -> int:
         with monkeypatch.context() as patch:
             stand_in_for(site, patch)
-            return parser.run(["restore", "--clients-stay-here", *more])
+            return parser.run_command_line(["restore", "--clients-stay-here", *more])
 
     return type_at
 
 
 def stand_in_for(site: Site, patch: pytest.MonkeyPatch) -> None:
     """Let the command line work on that site. It has no servers, so a restore would fail."""
-    patch.setattr("zkboot.cli.bucket.settings_of", lambda options: site.settings)
-    patch.setattr(moves, "world", lambda settings: site.world)
-    patch.setattr(moves, "buckets_of", lambda settings: site.buckets)
+    patch.setattr("zkboot.cli.restore_command.load_command_settings", lambda options: site.settings)
+    patch.setattr(cluster_move, "build_world", lambda settings: site.world)
+    patch.setattr(cluster_move, "open_backup_buckets", lambda settings: site.buckets)
     patch.setattr("zkboot.record.store.read_record", lambda *_: (site.record, ""))
 
 
@@ -381,7 +381,9 @@ def test_the_command_marks_the_source_although_no_member_has(
     new.restores(name, BEGAN + 600)
     new.world.clock = SystemClock()
     stand_in_for(new, monkeypatch)
-    moves.settle_after_restore(parser.parse(["restore", *flags]), new.world, new.settings, chosen)
+    cluster_move.mark_inactive_cluster_after_restore(
+        parser.parse_command_line(["restore", *flags]), new.world, new.settings, chosen
+    )
     said = capsys.readouterr().out
     assert marked(copies) == marks and re.search(says, said) and ("WARNING" in said) == (not marks)
 
@@ -478,7 +480,7 @@ def choose_from(copies: Bucket, site: Site, planned: bool = False, as_of: int | 
 def test_last_reports_in_a_copy_prove_nothing_without_the_operators_word(copies: Bucket, tmp_path: Path) -> None:
     site = Site("new", copies, tmp_path)
     ran(copies, OWN, BEGAN)
-    with pytest.raises(Refused, match="has no proof that cluster c has stopped"):
+    with pytest.raises(CommandRefused, match="has no proof that cluster c has stopped"):
         choose_from(copies, site, planned=True)
     shutdown_reports.write_shutdown_report(repository(copies), last(1, 7, voters(1, 1)))
     planned, unplanned = choose_from(copies, site, planned=True), choose_from(copies, site)
@@ -490,10 +492,10 @@ def test_last_reports_prove_nothing_as_of_an_earlier_time_or_for_a_backup_that_d
     site, name = Site("new", copies, tmp_path), ran(copies, OWN, BEGAN)
     shutdown_reports.write_shutdown_report(repository(copies), last(1, 7, voters(1, 1)))
     assert choose_from(copies, site, planned=True).lossless
-    with pytest.raises(Refused, match="has no proof"):
+    with pytest.raises(CommandRefused, match="has no proof"):
         choose_from(copies, site, planned=True, as_of=BEGAN + 60)
     copies.put(f"{BACKUPS}{name}{DIFFERS_SUFFIX}", b"{}")
-    with pytest.raises(Refused, match="has no proof"):
+    with pytest.raises(CommandRefused, match="has no proof"):
         choose_from(copies, site, planned=True)
 
 

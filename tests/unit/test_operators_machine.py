@@ -14,7 +14,7 @@ def test_a_profile_that_does_not_exist_is_named(
     command: tuple[str, ...], region: tuple[str, ...], monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setenv("AWS_PROFILE", "nosuch")
-    assert parser.run([*command, "--cluster", "orders", *region]) == EXIT_USAGE
+    assert parser.run_command_line([*command, "--cluster", "orders", *region]) == EXIT_USAGE
     said = capsys.readouterr().err
     assert "The config profile (nosuch) could not be found" in said and "correct AWS_PROFILE" in said
 

@@ -5,7 +5,7 @@ import json
 from types import SimpleNamespace
 from typing import Any
 
-from zkboot.cli import past
+from zkboot.cli import history_output
 from zkboot.restore.history_reader import ZnodeEvent, ZnodeHistory
 from zkboot.zookeeper.file_formats.transactions import Acl
 from zkboot.zookeeper.file_formats.znode_tree import Stat, Znode
@@ -27,25 +27,35 @@ def test_no_control_character_reaches_the_terminal() -> None:
         f"/a{CLEAR}/b\r": znode(b""),
         f"/a{CLEAR}/b\r/c": znode(b""),
     }
-    text = past.show(past.seen(f"/a{CLEAR}", AT, tree))
+    text = history_output.format_znode_text(history_output.extract_past_znode(f"/a{CLEAR}", AT, tree))
     assert text.startswith(r"/a\x1b[2J after transaction 0x500000031 of 2026-11-24T")
     assert text.endswith("data: 15 bytes\none\n\ttwo\\x1b[2J\\u202e") and r"children: b\r" in text
     assert all(char.isprintable() or char in "\n\t" for char in text)
-    long = past.show(past.seen("/b", AT, {"/b": znode(bytes(1_000_000))}))
+    long = history_output.format_znode_text(history_output.extract_past_znode("/b", AT, {"/b": znode(bytes(1_000_000))}))
     assert len(long) < 5000 and "--raw writes all" in long
-    assert r"\xff\x00" in past.show(past.seen("/b", AT, {"/b": znode(b"\xff\0")})), "no text at all"
+    assert r"\xff\x00" in history_output.format_znode_text(
+        history_output.extract_past_znode("/b", AT, {"/b": znode(b"\xff\0")})
+    ), "no text at all"
     life = ZnodeHistory(f"/a{CLEAR}", (ZnodeEvent(1, 5.0, "created", f"/a{CLEAR}", -1, 3),), AT)
-    assert all(char.isprintable() or char == "\n" for char in past.format_history(life, below=True))
+    assert all(char.isprintable() or char == "\n" for char in history_output.format_history(life, below=True))
 
 
 def test_json_has_the_bytes() -> None:
-    told = json.loads(past.show_json(past.seen("/b", AT, {"/b": znode(b"\xff\0"), "/b/c": znode(b"")})))
+    told = json.loads(
+        history_output.format_znode_json(
+            history_output.extract_past_znode("/b", AT, {"/b": znode(b"\xff\0"), "/b/c": znode(b"")})
+        )
+    )
     assert base64.b64decode(told["data"]) == b"\xff\0" and told["children"] == ["c"] and told["zxid"] == "0x500000031"
-    none = json.loads(past.show_json(past.seen("/b", AT, {})))
+    none = json.loads(history_output.format_znode_json(history_output.extract_past_znode("/b", AT, {})))
     assert none["data"] is None and none["path"] == "/b"
 
 
 def test_many_children_are_cut_in_text_alone() -> None:
-    told = past.seen("/b", AT, {path: znode(b"") for path in ("/b", *(f"/b/{number}" for number in range(20_000)))})
-    assert len(past.show(told)) < 2000 and "and 19,900 more; --json lists all" in past.show(told)
-    assert len(json.loads(past.show_json(told))["children"]) == 20_000
+    told = history_output.extract_past_znode(
+        "/b", AT, {path: znode(b"") for path in ("/b", *(f"/b/{number}" for number in range(20_000)))}
+    )
+    assert len(
+        history_output.format_znode_text(told)
+    ) < 2000 and "and 19,900 more; --json lists all" in history_output.format_znode_text(told)
+    assert len(json.loads(history_output.format_znode_json(told))["children"]) == 20_000

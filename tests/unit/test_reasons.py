@@ -9,7 +9,7 @@ from typing import Any, cast
 import pytest
 
 from tests.lab.situation import INSTANCES, SERVING
-from zkboot.cli import shared
+from zkboot.cli import command_support
 from zkboot.errors import UnknownFact
 from zkboot.loop import housekeeping_tasks
 from zkboot.loop.cycle import CycleResult
@@ -18,7 +18,7 @@ from zkboot.monitoring import metrics_collector
 from zkboot.policy import canary
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.row_helpers import make_halt_decision
-from zkboot.remote import reasons
+from zkboot.remote import health_reasons
 from zkboot.settings.keys import Aws, Node, Settings
 
 
@@ -26,11 +26,11 @@ def run(turn: CycleResult, folder: Path, monkeypatch: pytest.MonkeyPatch) -> dic
     """End `recover --quiet` with this turn. Return its metrics."""
     settings, sent = Settings("demo", Aws("bucket", log_group="logs"), node=Node(state_dir=str(folder))), []
     (folder / "state.json").write_text(json.dumps({"me": ["i-1", "10.0.0.1"]}))
-    monkeypatch.setattr(shared, "settings_of", lambda options: settings)
-    monkeypatch.setattr(shared, "world", lambda settings: None)
+    monkeypatch.setattr(command_support, "load_command_settings", lambda options: settings)
+    monkeypatch.setattr(command_support, "build_world", lambda settings: None)
     monkeypatch.setattr(metrics_collector, "collect_metrics", lambda *_: ())
     monkeypatch.setattr(metrics_collector, "send_to_journal", lambda line, *_: sent.append(line))
-    shared.loop(Namespace(json=False, quiet=True), lambda world, settings, tell: tell(turn) or 0)
+    command_support.run_loop_under_node_lock(Namespace(json=False, quiet=True), lambda world, settings, tell: tell(turn) or 0)
     return json.loads(sent[-1])
 
 
@@ -54,7 +54,10 @@ def bad_canary() -> Decision:
     ],
 )
 def test_the_metrics_have_the_code(decision: Decision, read: tuple, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    assert reasons.of_metrics(run(CycleResult(None, decision, "other words"), tmp_path, monkeypatch)) == ("other words", *read)
+    assert health_reasons.parse_reason_from_metrics(run(CycleResult(None, decision, "other words"), tmp_path, monkeypatch)) == (
+        "other words",
+        *read,
+    )
 
 
 @pytest.mark.parametrize("warns", [True, False])

@@ -85,15 +85,15 @@ def test_the_page_for_prometheus_is_switched_on_with_its_port(systemctl: Path) -
 
 def test_a_serving_node_tells_of_the_next_backup(monkeypatch: pytest.MonkeyPatch, settings_file: Path) -> None:
     settings = load_settings(str(settings_file), {})
-    monkeypatch.setattr(boot_result, "serving", lambda settings: "serving as leader, server 1; the voters are 1")
+    monkeypatch.setattr(boot_result, "describe_serving_role", lambda settings: "serving as leader, server 1; the voters are 1")
     serves = "serving as leader, server 1; the voters are 1; recovery every minute"
-    assert boot_result.ending(settings, backups=False) == serves
-    assert boot_result.ending(settings, backups=True) == f"{serves}; next backup within 24 h"
+    assert boot_result.summarize_boot(settings, backups=False) == serves
+    assert boot_result.summarize_boot(settings, backups=True) == f"{serves}; next backup within 24 h"
     assert (
-        boot_result.ending(load_settings(None, {"backup.interval": "5400"}), backups=True)
+        boot_result.summarize_boot(load_settings(None, {"backup.interval": "5400"}), backups=True)
         == f"{serves}; next backup within 90 min"
     )
-    assert boot_result.ending(load_settings(None, {"backup.interval": "0"}), backups=True) == (
+    assert boot_result.summarize_boot(load_settings(None, {"backup.interval": "0"}), backups=True) == (
         f"{serves}; no backups, because backup.interval is 0"
     )
 

@@ -41,7 +41,7 @@ def test_on_a_terminal_it_draws_in_place_and_ends_by_ctrl_c_without_a_word() -> 
     _, status = os.waitpid(child, 0)
     assert os.waitstatus_to_exitcode(status) == -signal.SIGINT
     text = shown.decode()
-    drawn = text.split(watch.TOP)[1:]
+    drawn = text.split(watch.ANSI_CURSOR_HOME)[1:]
     assert "look 0" in drawn[0] and "zkboot: AWS does not answer" in drawn[1] and "look 2" in drawn[2]
     assert "Traceback" not in text and "ended by" not in text
 
@@ -64,8 +64,13 @@ def test_a_low_terminal_shows_the_first_lines_and_the_last_sentence() -> None:
     text = "\n".join(["short", "x" * 25, "after a line of three rows", "halted: and why", "  more of it"])
 
     def shown(columns: int, rows: int) -> list[str]:
-        drawn = watch.screen(text, columns, rows)
-        return drawn.removeprefix(watch.TOP).removesuffix(watch.REST).replace(watch.END_OF_LINE, "").splitlines()
+        drawn = watch.fit_to_screen(text, columns, rows)
+        return (
+            drawn.removeprefix(watch.ANSI_CURSOR_HOME)
+            .removesuffix(watch.ANSI_CLEAR_BELOW)
+            .replace(watch.ANSI_CLEAR_LINE, "")
+            .splitlines()
+        )
 
     assert shown(80, 6) == text.splitlines()
     assert shown(80, 5) == ["short", "...", "halted: and why", "  more of it"]

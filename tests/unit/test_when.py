@@ -2,7 +2,7 @@
 
 import pytest
 
-from zkboot.cli.log_search import instant_of
+from zkboot.cli.log_search import parse_time_to_ms
 from zkboot.errors import UsageError
 from zkboot.restore.restore_point_parser import parse_restore_point
 
@@ -11,19 +11,19 @@ from zkboot.restore.restore_point_parser import parse_restore_point
     "typed", ["2023-11-14 22:13:20.25 UTC", "2023-11-15T03:43:20.25+05:30", "1700000000.25", "@1700000000.25", "1700000000250"]
 )
 def test_a_time_means_the_same_for_the_logs_and_for_the_backups(typed: str) -> None:
-    assert (parse_restore_point(typed).timestamp, instant_of(typed, 0)) == (1700000000.25, 1700000000250)
+    assert (parse_restore_point(typed).timestamp, parse_time_to_ms(typed, 0)) == (1700000000.25, 1700000000250)
 
 
 @pytest.mark.parametrize("typed", ["10m", "10m ago", "10 Minutes ago"])
 def test_the_logs_take_how_long_ago(typed: str) -> None:
-    assert instant_of(typed, 1000) == 400_000
+    assert parse_time_to_ms(typed, 1000) == 400_000
 
 
 @pytest.mark.parametrize("zxid", [0x100000000, 0x100000A31, 0xFF00000001, 0x1000200000007])
 def test_a_zxid_may_be_decimal_as_clients_show_it(zxid: int) -> None:
     assert parse_restore_point(str(zxid))[1:] == parse_restore_point(hex(zxid))[1:] == (zxid, None)
     with pytest.raises(UsageError, match="is a transaction, not a time"):
-        instant_of(str(zxid), 0)
+        parse_time_to_ms(str(zxid), 0)
 
 
 @pytest.mark.parametrize("typed", ["", "4294969905.5", "@4294969905", "9" * 5000, "9" * 400 + "d"], ids=lambda text: text[:12])

@@ -6,25 +6,33 @@ from contextlib import nullcontext
 from typing import TYPE_CHECKING
 
 from zkboot.cli.backup_options import (
-    BESIDE_A_SERVER,
-    LATEST,
-    NAME,
-    OF,
-    PLACE,
-    SCHEDULED,
+    BACKUP_LOCATION_OPTIONS,
+    BACKUP_NAME_ARGUMENT,
+    BACKUP_NICENESS,
+    LATEST_OPTION,
+    OF_OPTION,
+    SCHEDULED_OPTION,
 )
-from zkboot.cli.command import FROM_ANYWHERE, Document, Group, OnMember, command, one_of, option
-from zkboot.cli.hints import place_of
-from zkboot.cli.places import of_several, opened
-from zkboot.cli.shared import (
-    advice_on_damage,
-    backup_lock,
-    buckets_of,
-    print_as,
-    settings_of,
-    show_progress,
-    speaker,
-    world,
+from zkboot.cli.backup_selection import choose_cluster_id_among_writers, open_selected_repository
+from zkboot.cli.command import (
+    REMOTE_CLUSTER_OPTIONS,
+    HelpGroup,
+    MemberExecution,
+    SsmDocument,
+    command,
+    mutually_exclusive,
+    option,
+)
+from zkboot.cli.command_hints import make_hint_rewriter
+from zkboot.cli.command_support import (
+    add_advice_to_damage_errors,
+    build_world,
+    enable_progress_bar,
+    hold_backup_lock,
+    load_command_settings,
+    make_logger,
+    open_backup_buckets,
+    print_text_or_json,
 )
 from zkboot.errors import EXIT_DONE, EXIT_FAILED, UsageError
 from zkboot.settings.keys import Settings
@@ -34,7 +42,7 @@ if TYPE_CHECKING:
     from zkboot.backup.repository import BackupRepository
 
 
-@command(Group.BACKUPS, "zkboot backup", SCHEDULED, on_member=OnMember(Document.OPERATE))
+@command(HelpGroup.BACKUPS, "zkboot backup", SCHEDULED_OPTION, on_member=MemberExecution(SsmDocument.OPERATE))
 def backup(options: Namespace) -> int:
     """Make a backup of this node's data in the bucket, and verify it.
 
@@ -43,25 +51,25 @@ def backup(options: Namespace) -> int:
     is marked as still current instead. Without a quorum a backup is made too, and marked so, unless the newest backup is newer
     than this node's data.
     """
-    settings = settings_of(options)
-    beside = settings.backup.mode == "hot"  # a cold backup stops the server, so it must be quick
-    if beside and not options.scheduled:
-        os.nice(BESIDE_A_SERVER)
+    settings = load_command_settings(options)
+    is_hot = settings.backup.mode == "hot"  # a cold backup stops the server, so it must be quick
+    if is_hot and not options.scheduled:
+        os.nice(BACKUP_NICENESS)
 
     from zkboot.backup import progress  # these imports are half the work of a small backup
     from zkboot.upkeep import tasks
 
-    given = world(settings), buckets_of(settings), settings, speaker(options)
-    with progress.call_on_progress(progress.make_throttle()) if beside else nullcontext():
+    task_arguments = build_world(settings), open_backup_buckets(settings), settings, make_logger(options)
+    with progress.call_on_progress(progress.make_throttle()) if is_hot else nullcontext():
         if options.scheduled:
-            tasks.run_scheduled_backup(*given, lambda: backup_lock(options, settings))
+            tasks.run_scheduled_backup(*task_arguments, lambda: hold_backup_lock(options, settings))
         else:
-            with backup_lock(options, settings):
-                tasks.run_manual_backup(*given)
+            with hold_backup_lock(options, settings):
+                tasks.run_manual_backup(*task_arguments)
     return EXIT_DONE
 
 
-@command(Group.BACKUPS, "zkboot backups --json", *PLACE, OF, *FROM_ANYWHERE)
+@command(HelpGroup.BACKUPS, "zkboot backups --json", *BACKUP_LOCATION_OPTIONS, OF_OPTION, *REMOTE_CLUSTER_OPTIONS)
 def backups(options: Namespace) -> int:
     """List the backups.
 
@@ -72,37 +80,37 @@ def backups(options: Namespace) -> int:
     from zkboot.restore import stream_continuity
     from zkboot.upkeep import backup_listing
 
-    settings, repository = opened(options)
-    listed = backup_listing.read_listing(repository)
-    cluster_id = of_several(options, settings, repository, listed.writer_cluster_ids)
-    listed = listed.filter_by_cluster(options.of) if options.of else listed._replace(selected_cluster_id=cluster_id)
-    if listed.selected_cluster_id or len(listed.writer_cluster_ids) < 2:
-        listed = listed._replace(
+    settings, repository = open_selected_repository(options)
+    listing = backup_listing.read_listing(repository)
+    cluster_id = choose_cluster_id_among_writers(options, settings, repository, listing.writer_cluster_ids)
+    listing = listing.filter_by_cluster(options.of) if options.of else listing._replace(selected_cluster_id=cluster_id)
+    if listing.selected_cluster_id or len(listing.writer_cluster_ids) < 2:
+        listing = listing._replace(
             stream_coverage=read_or_unknown(
-                lambda: stream_continuity.find_extent_after_newest_backup(repository, listed.backups_with_all_writes)
+                lambda: stream_continuity.find_extent_after_newest_backup(repository, listing.backups_with_all_writes)
             )
         )
-    if not listed.rows and repository.read_only and not options.of and not options.json:
+    if not listing.rows and repository.read_only and not options.of and not options.json:
         print(repository.no_backup_error())
     else:
-        print_as(
+        print_text_or_json(
             options,
-            listed,
-            lambda told: place_of(options).text(backup_listing.format_listing_as_text(told)),
+            listing,
+            lambda rows: make_hint_rewriter(options).rewrite_text(backup_listing.format_listing_as_text(rows)),
             backup_listing.format_listing_as_json,
         )
-    return EXIT_FAILED if listed.has_unreadable_manifest else EXIT_DONE
+    return EXIT_FAILED if listing.has_unreadable_manifest else EXIT_DONE
 
 
 @command(
-    Group.BACKUPS,
+    HelpGroup.BACKUPS,
     "zkboot verify 20261122T104700Z",
-    one_of(NAME, LATEST),
+    mutually_exclusive(BACKUP_NAME_ARGUMENT, LATEST_OPTION),
     option("--drill", "also start a separate server from the backup, and compare its tree with the ensemble's"),
-    SCHEDULED,
-    *PLACE,
-    OF,
-    on_member=OnMember(Document.OPERATE, "--latest --drill --copies --from --as-of --of"),
+    SCHEDULED_OPTION,
+    *BACKUP_LOCATION_OPTIONS,
+    OF_OPTION,
+    on_member=MemberExecution(SsmDocument.OPERATE, "--latest --drill --copies --from --as-of --of"),
 )
 def verify(options: Namespace) -> int:
     """Read a whole backup and check that it can be restored.
@@ -115,33 +123,40 @@ def verify(options: Namespace) -> int:
     from zkboot.restore import drill
     from zkboot.upkeep import tasks
 
-    settings, repository = opened(options)
+    settings, repository = open_selected_repository(options)
     if repository.read_only and options.drill:
         raise UsageError("a drill uses the cluster's own backups:", "remove --drill, or --from and --as-of")
     if options.scheduled and not options.drill:
         raise UsageError("--scheduled works only with --drill:", "add --drill")
-    show_progress(options)
-    by = os.uname().nodename
-    lock = backup_lock(options, settings) if options.drill else nullcontext()
-    marked = "it is marked as damaged; zkboot backup makes a new one"
-    with lock, advice_on_damage("try an older backup, or an earlier --as-of" if repository.read_only else marked):
+    enable_progress_bar(options)
+    hostname = os.uname().nodename
+    lock = hold_backup_lock(options, settings) if options.drill else nullcontext()
+    damage_advice = "it is marked as damaged; zkboot backup makes a new one"
+    with (
+        lock,
+        add_advice_to_damage_errors("try an older backup, or an earlier --as-of" if repository.read_only else damage_advice),
+    ):
         if options.scheduled:
-            tasks.run_scheduled_drill(world(settings), repository, settings, speaker(options))
+            tasks.run_scheduled_drill(build_world(settings), repository, settings, make_logger(options))
         elif options.drill:
-            drill.run_drill(repository, settings, _to_verify(options, settings, repository), by, speaker(options))
+            drill.run_drill(
+                repository, settings, _select_backup_to_verify(options, settings, repository), hostname, make_logger(options)
+            )
         else:
-            verify.verify_and_mark_backup(repository, _to_verify(options, settings, repository), by, speaker(options))
+            verify.verify_and_mark_backup(
+                repository, _select_backup_to_verify(options, settings, repository), hostname, make_logger(options)
+            )
     return EXIT_DONE
 
 
-def _to_verify(options: Namespace, settings: Settings, repository: "BackupRepository") -> "Manifest":
+def _select_backup_to_verify(options: Namespace, settings: Settings, repository: "BackupRepository") -> "Manifest":
     """Return the named backup, or else the latest one. If several clusters have backups, return the selected cluster's latest."""
     from zkboot.restore.source_selection import refuse_none_or_many_clusters
 
     writers = {} if options.name else repository.manifests_by_cluster_id()
     if options.name or (len(writers) < 2 and options.of is None):
         return repository.read_named_or_latest_manifest(options.name, os.uname().nodename)
-    cluster_id = of_several(options, settings, repository, writers)
+    cluster_id = choose_cluster_id_among_writers(options, settings, repository, writers)
     if cluster_id in writers:
         return writers[cluster_id][0]
     if options.of:
@@ -150,10 +165,10 @@ def _to_verify(options: Namespace, settings: Settings, repository: "BackupReposi
 
 
 @command(
-    Group.BACKUPS,
+    HelpGroup.BACKUPS,
     "zkboot prune --dry-run",
     option("--dry-run", "show what would be kept, and why; delete nothing"),
-    on_member=OnMember(Document.OPERATE, "--dry-run"),
+    on_member=MemberExecution(SsmDocument.OPERATE, "--dry-run"),
 )
 def prune(options: Namespace) -> int:
     """Delete the backups that no retention rule keeps.
@@ -164,16 +179,16 @@ def prune(options: Namespace) -> int:
     """
     from zkboot.upkeep import backup_listing, prune, tasks
 
-    settings = settings_of(options)
-    repository = buckets_of(settings).primary
+    settings = load_command_settings(options)
+    repository = open_backup_buckets(settings).primary
     if options.dry_run:
-        print_as(
+        print_text_or_json(
             options,
-            prune.plan_prune(world(settings), repository, settings),
+            prune.plan_prune(build_world(settings), repository, settings),
             backup_listing.format_prune_plan_as_text,
             backup_listing.format_prune_plan_as_json,
         )
         return EXIT_DONE
-    with backup_lock(options, settings):
-        tasks.run_manual_prune(world(settings), repository, settings, speaker(options))
+    with hold_backup_lock(options, settings):
+        tasks.run_manual_prune(build_world(settings), repository, settings, make_logger(options))
     return EXIT_DONE

@@ -13,11 +13,11 @@ from typing import Any, NamedTuple
 from zkboot.errors import UsageError
 from zkboot.text import SECONDS_PER_UNIT
 
-Run = Callable[[Namespace], int]
-Option = Callable[[Any], object]  # adds one option to a parser, or to an argument group
+CommandFunction = Callable[[Namespace], int]
+OptionAdder = Callable[[Any], object]  # adds one option to a parser, or to an argument group
 
 
-class Group(StrEnum):
+class HelpGroup(StrEnum):
     """The headings in `zkboot --help`."""
 
     LOOK = "look"
@@ -26,7 +26,7 @@ class Group(StrEnum):
     SYSTEMD = "run by systemd"
 
 
-class Document(StrEnum):
+class SsmDocument(StrEnum):
     """The stack's documents for SSM Run Command. IAM allows each document separately."""
 
     LOOK = "look"
@@ -34,17 +34,17 @@ class Document(StrEnum):
     RESCUE = "rescue"
 
 
-class OnMember(NamedTuple):
+class MemberExecution(NamedTuple):
     """How a member runs a command that was typed with --cluster.
 
     The member runs the command as root. So it accepts only the listed `flags`, and never --set or --config.
     """
 
-    document: Document
+    document: SsmDocument
     flags: str = ""
-    when: Callable[[Namespace], bool] = lambda options: True  # if false, the command runs on the operator's machine
+    applies_to: Callable[[Namespace], bool] = lambda options: True  # if false, the command runs on the operator's machine
 
-    def expect_allowed(self, argv: list[str]) -> None:
+    def require_allowed_flags(self, argv: list[str]) -> None:
         for flag in (word.partition("=")[0] for word in argv if word.startswith("-")):
             if flag not in (*self.flags.split(), "--json", "--debug"):
                 raise UsageError(f"{flag} cannot be sent to a member", "leave it out, or run the command on the instance")
@@ -52,55 +52,63 @@ class OnMember(NamedTuple):
 
 class Command(NamedTuple):
     name: str
-    group: Group
-    what: str  # one sentence
-    more: str  # paragraphs, one on each line
+    group: HelpGroup
+    summary: str  # one sentence
+    details: str  # paragraphs, one on each line
     example: str
-    options: tuple[Option, ...]
-    run: Run
-    on_member: OnMember | None
+    options: tuple[OptionAdder, ...]
+    run: CommandFunction
+    on_member: MemberExecution | None
 
     def __call__(self, options: Namespace) -> int:
         return self.run(options)
 
 
-def command(group: Group, example: str, *options: Option, on_member: OnMember | None = None) -> Callable[[Run], Command]:
+def command(
+    group: HelpGroup, example: str, *options: OptionAdder, on_member: MemberExecution | None = None
+) -> Callable[[CommandFunction], Command]:
     """Return a decorator that turns a function into a `Command`. The docstring's first paragraph becomes the summary."""
     if on_member:
-        options += (*FROM_ANYWHERE, option("--instance ID", "with --cluster: the member that does it; default: a suitable one"))
+        options += (
+            *REMOTE_CLUSTER_OPTIONS,
+            option("--instance ID", "with --cluster: the member that does it; default: a suitable one"),
+        )
 
-    def define(run: Run) -> Command:
-        what, *more = (" ".join(paragraph.split()) for paragraph in (run.__doc__ or "").split("\n\n"))
-        return Command(run.__name__.rstrip("_"), group, what, "\n".join(more), example, options, run, on_member)
+    def define(run: CommandFunction) -> Command:
+        summary, *details = (" ".join(paragraph.split()) for paragraph in (run.__doc__ or "").split("\n\n"))
+        return Command(run.__name__.rstrip("_"), group, summary, "\n".join(details), example, options, run, on_member)
 
     return define
 
 
-def option(usage: str, about: str, **more: Any) -> Option:
+def option(usage: str, help_text: str, **argparse_options: Any) -> OptionAdder:
     """Define a switch ("--why"), an option with a value ("--since WHEN"), or a positional argument ("path PATH")."""
     name, _, value = usage.partition(" ")
     kind = {"metavar": value} if value else {"action": "store_true"}
-    return lambda parser: parser.add_argument(name, help=about, **kind, **more)
+    return lambda parser: parser.add_argument(name, help=help_text, **kind, **argparse_options)
 
 
-def one_of(*options: Option) -> Option:
+def mutually_exclusive(*options: OptionAdder) -> OptionAdder:
     def add(parser: ArgumentParser) -> None:
         group = parser.add_mutually_exclusive_group()
-        for each in options:
-            each(group)
+        for add_option in options:
+            add_option(group)
 
     return add
 
 
-def duration(text: str) -> float:
+def parse_duration(text: str) -> float:
     """Return the seconds of a duration such as 90m. The duration must be from one minute to one day."""
-    found = re.fullmatch(r"(\d{1,5})([smhd])", text)
-    seconds = float(found[1]) * SECONDS_PER_UNIT[found[2]] if found else 0.0
+    match = re.fullmatch(r"(\d{1,5})([smhd])", text)
+    seconds = float(match[1]) * SECONDS_PER_UNIT[match[2]] if match else 0.0
     if not 60 <= seconds <= 86400:
         raise ArgumentTypeError(f"{text}: write a time from 1m to 1d, such as 90m or 2h")
     return seconds
 
 
-CONFIRM = option("--confirm CLUSTER", "the cluster's name; without this the command asks for it", default="")
-REGION = option("--region REGION", "default: AWS_REGION, or that of your AWS profile")
-FROM_ANYWHERE = (option("--cluster NAME", "work on this cluster from your own machine, with your own AWS credentials"), REGION)
+CONFIRM_OPTION = option("--confirm CLUSTER", "the cluster's name; without this the command asks for it", default="")
+REGION_OPTION = option("--region REGION", "default: AWS_REGION, or that of your AWS profile")
+REMOTE_CLUSTER_OPTIONS = (
+    option("--cluster NAME", "work on this cluster from your own machine, with your own AWS credentials"),
+    REGION_OPTION,
+)

@@ -2,8 +2,8 @@
 
 from collections.abc import Mapping, Sequence
 
-ZSH = "autoload -U +X compinit bashcompinit; (( $+functions[compdef] )) || compinit; bashcompinit\n"
-SCRIPT = """\
+ZSH_PREAMBLE = "autoload -U +X compinit bashcompinit; (( $+functions[compdef] )) || compinit; bashcompinit\n"
+SCRIPT_TEMPLATE = """\
 _zkboot() {{
     local word offers="{commands} --help"
     for word in "${{COMP_WORDS[@]:0:$COMP_CWORD}}"; do
@@ -16,7 +16,7 @@ _zkboot() {{
 complete -o default -F _zkboot zkboot"""
 
 
-def script(shell: str, offers: Mapping[str, Sequence[str]]) -> str:
+def render_completion_script(shell: str, words_by_command: Mapping[str, Sequence[str]]) -> str:
     """Return the completion script for the shell. `words_by_command` has the words that may follow each command."""
-    cases = "\n".join(f'            {name}) offers="{" ".join(words)}"; break ;;' for name, words in offers.items())
-    return (ZSH if shell == "zsh" else "") + SCRIPT.format(commands=" ".join(offers), cases=cases)
+    cases = "\n".join(f'            {name}) offers="{" ".join(words)}"; break ;;' for name, words in words_by_command.items())
+    return (ZSH_PREAMBLE if shell == "zsh" else "") + SCRIPT_TEMPLATE.format(commands=" ".join(words_by_command), cases=cases)

@@ -3,25 +3,25 @@
 import sys
 from argparse import Namespace
 
-from zkboot.cli.backup_options import BEFORE, OF, PLACE, SINCE, ZNODE
-from zkboot.cli.command import FROM_ANYWHERE, Group, command, one_of, option
-from zkboot.cli.hints import place_of
-from zkboot.cli.places import open_cluster_backups
-from zkboot.cli.shared import print_as
+from zkboot.cli.backup_options import BACKUP_LOCATION_OPTIONS, BEFORE_OPTION, OF_OPTION, SINCE_OPTION, ZNODE_PATH_ARGUMENT
+from zkboot.cli.backup_selection import open_cluster_backups
+from zkboot.cli.command import REMOTE_CLUSTER_OPTIONS, HelpGroup, command, mutually_exclusive, option
+from zkboot.cli.command_hints import make_hint_rewriter
+from zkboot.cli.command_support import print_text_or_json
 from zkboot.errors import EXIT_DONE, EXIT_FAILED, EXIT_WAITING, UnknownFact, ZkbootError
 from zkboot.restore import restore_point_parser
 from zkboot.stream import search
 
 
 @command(
-    Group.BACKUPS,
+    HelpGroup.BACKUPS,
     "zkboot history /configs/app",
-    ZNODE,
+    ZNODE_PATH_ARGUMENT,
     option("--below", "also all znodes below it"),
-    SINCE,
-    *PLACE,
-    OF,
-    *FROM_ANYWHERE,
+    SINCE_OPTION,
+    *BACKUP_LOCATION_OPTIONS,
+    OF_OPTION,
+    *REMOTE_CLUSTER_OPTIONS,
 )
 def history(options: Namespace) -> int:
     """Tell when a znode was created, changed and deleted.
@@ -30,29 +30,34 @@ def history(options: Namespace) -> int:
     (zxid), the size of the data and the client's session. `zkboot show` and `zkboot restore` take the zxid. It names each gap in
     the stream, with --json on stderr. If it finds no change, the exit code is 1; it is 3 if a gap may hide one.
     """
-    from zkboot.cli import past
+    from zkboot.cli import history_output
     from zkboot.restore import history_reader
 
     since = restore_point_parser.parse_restore_point(options.since)
     _, repository, cluster_id = open_cluster_backups(options)
-    told = history_reader.read_znode_history(repository, cluster_id, options.path, options.below, since)
-    print_as(options, told, lambda told: past.format_history(told, options.below, place_of(options)), past.history_json)
-    if options.json and not told.is_complete:
-        print(*past.history_limits(told), sep="\n", file=sys.stderr)
-    if told.events:
+    changes = history_reader.read_znode_history(repository, cluster_id, options.path, options.below, since)
+    print_text_or_json(
+        options,
+        changes,
+        lambda changes: history_output.format_history(changes, options.below, make_hint_rewriter(options)),
+        history_output.format_history_json,
+    )
+    if options.json and not changes.is_complete:
+        print(*history_output.describe_history_coverage(changes), sep="\n", file=sys.stderr)
+    if changes.events:
         return EXIT_DONE
-    return EXIT_FAILED if told.is_complete else EXIT_WAITING
+    return EXIT_FAILED if changes.is_complete else EXIT_WAITING
 
 
 @command(
-    Group.BACKUPS,
+    HelpGroup.BACKUPS,
     "zkboot show /configs/app --at 2026-11-22T10:47:00Z",
-    ZNODE,
-    one_of(option("--at TIME|ZXID", "right after that time or transaction"), BEFORE),
+    ZNODE_PATH_ARGUMENT,
+    mutually_exclusive(option("--at TIME|ZXID", "right after that time or transaction"), BEFORE_OPTION),
     option("--raw", "write only the data, byte for byte"),
-    *PLACE,
-    OF,
-    *FROM_ANYWHERE,
+    *BACKUP_LOCATION_OPTIONS,
+    OF_OPTION,
+    *REMOTE_CLUSTER_OPTIONS,
 )
 def show(options: Namespace) -> int:
     """Show a znode as it was at any moment.
@@ -61,7 +66,7 @@ def show(options: Namespace) -> int:
     the newest moment in the bucket. Characters that control a terminal are escaped; --raw writes the data as it is. The exit code
     is 1 if the znode did not exist; it is 3 if the bucket does not reach that moment, and the znode did not exist before.
     """
-    from zkboot.cli import past
+    from zkboot.cli import history_output
     from zkboot.restore import past_znodes
     from zkboot.zookeeper.file_formats.znode_tree import SubtreeDepth
 
@@ -71,21 +76,25 @@ def show(options: Namespace) -> int:
         else restore_point_parser.parse_inclusive_restore_point(options.at)
     )
     _, repository, cluster_id = open_cluster_backups(options)
-    found = search.find_restore_chain(repository, point, cluster_id)
+    resolved_point = search.find_restore_chain(repository, point, cluster_id)
     depth = SubtreeDepth.ZNODE_ONLY if options.raw else SubtreeDepth.CHILD_NAMES
-    told = past.seen(options.path, found, past_znodes.read_znodes_at(repository, found, options.path, depth))
+    past_znode = history_output.extract_past_znode(
+        options.path, resolved_point, past_znodes.read_znodes_at(repository, resolved_point, options.path, depth)
+    )
     if not options.raw:
-        print_as(options, told, past.show, past.show_json)
-    elif told.znode is None:
-        raise (UnknownFact if found.gap_reason else ZkbootError)(past.show(told))
+        print_text_or_json(options, past_znode, history_output.format_znode_text, history_output.format_znode_json)
+    elif past_znode.znode is None:
+        raise (UnknownFact if resolved_point.gap_reason else ZkbootError)(history_output.format_znode_text(past_znode))
     else:
-        sys.stdout.buffer.write(told.znode.data)
-    if told.znode:
+        sys.stdout.buffer.write(past_znode.znode.data)
+    if past_znode.znode:
         return EXIT_DONE
-    return EXIT_WAITING if found.gap_reason else EXIT_FAILED
+    return EXIT_WAITING if resolved_point.gap_reason else EXIT_FAILED
 
 
-@command(Group.LOOK, "zkboot top --since '30m ago'", SINCE, *PLACE, OF, *FROM_ANYWHERE)
+@command(
+    HelpGroup.LOOK, "zkboot top --since '30m ago'", SINCE_OPTION, *BACKUP_LOCATION_OPTIONS, OF_OPTION, *REMOTE_CLUSTER_OPTIONS
+)
 def top(options: Namespace) -> int:
     """Show the largest and fastest-growing subtrees, and who writes most.
 
@@ -93,10 +102,15 @@ def top(options: Namespace) -> int:
     it adds the addresses of the sessions, except with tls = "required". Without --since, growth and writes are those of the last
     hour, as far as the newest backup reaches back. Sizes are estimates.
     """
-    from zkboot.cli import past
+    from zkboot.cli import history_output
     from zkboot.restore import tree_usage
 
     since = restore_point_parser.parse_restore_point(options.since)
     settings, repository, cluster_id = open_cluster_backups(options)
-    print_as(options, tree_usage.build_usage_report(repository, settings, cluster_id, since), past.top, past.top_json)
+    print_text_or_json(
+        options,
+        tree_usage.build_usage_report(repository, settings, cluster_id, since),
+        history_output.format_top_text,
+        history_output.format_top_json,
+    )
     return EXIT_DONE

@@ -10,8 +10,8 @@ from zkboot.backup.backup_location import BackupLocation
 from zkboot.backup.manifest import MANIFEST_SUFFIX, NAME_LENGTH, Manifest
 from zkboot.backup.repository import BackupRepository, BackupWithManifest
 from zkboot.backup.store import ObjectStore, ReadOnlyStore
-from zkboot.cli import past
-from zkboot.cli.hints import Hints
+from zkboot.cli import history_output
+from zkboot.cli.command_hints import HintRewriter
 from zkboot.legacy.arguments import extend_constructor, overloaded, renamed
 from zkboot.migrate import backup_import
 from zkboot.model import ClusterIdentity
@@ -210,10 +210,10 @@ extend_constructor(RestorePlan, _chosen_of_0_9, _chosen_of_0_1)
 
 
 def _history_of_0_8(told: history_reader.ZnodeHistory, below: bool, cluster: str | None = None) -> str:
-    return past.format_history(told, below, Hints(cluster or ""))
+    return history_output.format_history(told, below, HintRewriter(cluster or ""))
 
 
-format_history = overloaded(past.format_history, _history_of_0_8)
+format_history = overloaded(history_output.format_history, _history_of_0_8)
 
 
 class NodeBackups(node_backups.NodeBackups):

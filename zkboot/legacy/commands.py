@@ -10,7 +10,7 @@ import sys
 
 from zkboot.__main__ import main
 from zkboot.cli import parser as cli
-from zkboot.cli.parser import EXIT_CODES
+from zkboot.cli.parser import EXIT_CODES_HELP
 from zkboot.errors import UnknownFact, UsageError
 from zkboot.settings.loading import find_missing_required_keys, load_settings
 
@@ -30,7 +30,7 @@ def zk_bootstrap(argv: list[str] | None = None) -> int:
         _warn_of_folders(options.config, overrides)
         return main(["bootstrap", *_as_flags(options.config, overrides), *rest])
 
-    return cli.guarded(bootstrap, given)
+    return cli.run_with_error_handling(bootstrap, given)
 
 
 def zk_recovery(argv: list[str] | None = None) -> int:
@@ -43,7 +43,7 @@ def zk_recovery(argv: list[str] | None = None) -> int:
         overrides = _with_tags(options.config, {"aws.region": region} if region else {})
         return main(["recover", *_as_flags(options.config, overrides), *rest])
 
-    return cli.guarded(recover, given)
+    return cli.run_with_error_handling(recover, given)
 
 
 def _bootstrap_parser() -> argparse.ArgumentParser:
@@ -52,7 +52,7 @@ def _bootstrap_parser() -> argparse.ArgumentParser:
         description="As `zkboot bootstrap`, under the former tool's name and flags.",
         epilog="Cluster and bucket come from the settings file or the instance's tags zkboot:cluster and zkboot:bucket.\n\n"
         "example:\n  zk-bootstrap --region eu-west-1 --id-file /var/lib/zookeeper/data/myid\n\n"
-        f"Further options are those of `zkboot bootstrap`.\n\n{EXIT_CODES}",
+        f"Further options are those of `zkboot bootstrap`.\n\n{EXIT_CODES_HELP}",
     )
     parser.add_argument("--region", help="aws.region")
     parser.add_argument("--id-file", metavar="FILE", help="myid in the data folder; another place is not supported")
@@ -72,7 +72,7 @@ def _recovery_parser() -> argparse.ArgumentParser:
     parser = cli.Parser(
         prog="zk-recovery",
         description="As `zkboot recover`, under the former tool's name; REGION in the environment sets the region.",
-        epilog=f"example:\n  REGION=eu-west-1 zk-recovery\n\nFurther options are those of `zkboot recover`.\n\n{EXIT_CODES}",
+        epilog=f"example:\n  REGION=eu-west-1 zk-recovery\n\nFurther options are those of `zkboot recover`.\n\n{EXIT_CODES_HELP}",
     )
     parser.add_argument("--config", metavar="FILE", help="the settings")
     return parser

@@ -8,8 +8,8 @@ from zkboot.actions.context import ActionContext
 from zkboot.backup.catalogue import BackupEntry, Catalogue
 from zkboot.backup.manifest import Manifest
 from zkboot.backup.store import ObjectStore
-from zkboot.cli import output
-from zkboot.cli.status import Status
+from zkboot.cli import node_status_output
+from zkboot.cli.node_status import Status
 from zkboot.errors import EndedBySignal
 from zkboot.legacy import backups, loop
 from zkboot.legacy.arguments import Function, extend_constructor, overloaded, renamed
@@ -21,7 +21,7 @@ from zkboot.loop.node_state import NodeState
 from zkboot.loop.quick_check import QuickCheckFacts
 from zkboot.model import Action, ClusterRecord, DiskState, Mode, Observation, Quorum
 from zkboot.monitoring.logs import batches
-from zkboot.operator import commands, member_stop, preconditions
+from zkboot.operator import forced_recovery, member_stop, preconditions
 from zkboot.policy import reports, table
 from zkboot.restore import drill, planning
 from zkboot.settings import sizing, validation
@@ -47,7 +47,7 @@ def _with_words(present: Function, parameter: str = "view") -> Function:
 
 forget_the_gone = _with_words(terminated_instances.delete_old_reports)
 outlived = _with_words(reports.report_is_obsolete)
-own_archive = _with_words(preconditions.own_archive)
+own_archive = _with_words(preconditions.find_quarantined_data_for_reseed)
 failing = _with_words(table.first_failed_condition_of_row, "w")
 hook_to_keep = _with_words(loop.hook_to_keep)
 refreshed = _with_words(reports.next_report_state)
@@ -85,14 +85,16 @@ def remember(settings: Settings, listed: Catalogue | None) -> None:
     inventory.update_age_file(settings, listed, None)
 
 
-@_also(commands.carry_out)
+@_also(forced_recovery.stop_members_and_become_seed)
 def carry_out(world: World, settings: Settings, say: CycleLogger, record: ClusterRecord) -> None:
-    commands.carry_out(world, settings, say, record, observe_cluster(world, settings, NodeState(world)).observation)
+    forced_recovery.stop_members_and_become_seed(
+        world, settings, say, record, observe_cluster(world, settings, NodeState(world)).observation
+    )
 
 
-@_also(member_stop.follow)
+@_also(member_stop.wait_for_members_to_stop)
 def follow(world: World, settings: Settings, say: CycleLogger, record: ClusterRecord) -> CycleResult:
-    return member_stop.follow(world, settings, say, record, None)
+    return member_stop.wait_for_members_to_stop(world, settings, say, record, None)
 
 
 @_also(batches.build_log_event)
@@ -105,14 +107,14 @@ def mended(world: World, seen: Observation) -> bool:
     return seen.disk.state is DiskState.DAMAGED and not seen.server.running and world.disk.repair_torn_logs()
 
 
-@_also(output.status)
+@_also(node_status_output.format_status_text)
 def status(turn: CycleResult) -> str:
-    return output.status(Status(turn))
+    return node_status_output.format_status_text(Status(turn))
 
 
-@_also(output.status_json)
+@_also(node_status_output.format_status_json)
 def status_json(turn: CycleResult) -> str:
-    return output.status_json(Status(turn))
+    return node_status_output.format_status_json(Status(turn))
 
 
 @_also(planning.list_skipped_backups)

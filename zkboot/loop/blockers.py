@@ -1,7 +1,7 @@
 """This module finds out why this node makes no progress, so that its log, `zkboot plan` and its metrics name the same cause.
 
 A node is blocked if its cycles fail, if a fact that it needs stays unknown, or if its server cannot join. The metrics carry the
-cause to the operator's machine (`zkboot.remote.holdups`), because they need neither S3 nor SSM.
+cause to the operator's machine (`zkboot.remote.instance_problems`), because they need neither S3 nor SSM.
 """
 
 from contextlib import suppress

@@ -15,8 +15,8 @@ from zkboot.loop.fact_gathering import ObservedState, observe_cluster
 from zkboot.loop.node_state import NodeState
 from zkboot.model import Claim, ClusterIdentity, ClusterRecord, ClusterScope, Disk, DiskState, GenerationState, LocalNode, Mode
 from zkboot.node_protocols import ConfigurationAndIdentity
-from zkboot.operator.member_wakeup import context_for_command
-from zkboot.operator.preconditions import Refused, known_record, may_serve
+from zkboot.operator.member_wakeup import build_action_context
+from zkboot.operator.preconditions import CommandRefused, explain_why_ensemble_may_serve, require_record
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.terms import SOURCE_ADOPTED, server_id_of
 from zkboot.record import store as records
@@ -63,7 +63,7 @@ def withdraw_empty_disk_promise(world: World, settings: Settings) -> None:
     """Withdraw the promise that this disk is empty. The node made it before its server was set up, and the server now starts."""
     observed = observe_cluster(world, settings, NodeState(world))
     if ClusterView(observed.observation).promised_to_stay_stopped:
-        withdraw_promise(context_for_command(world, settings, observed))
+        withdraw_promise(build_action_context(world, settings, observed))
 
 
 def adopt_data_and_server_id(
@@ -71,7 +71,7 @@ def adopt_data_and_server_id(
 ) -> ClusterRecord:
     """Take over this node's data and id. The first member also writes the cluster record. Raises Refused before any change."""
     if world.server.inspect_process().running:
-        raise Refused("this node's server runs: stop it first (the others keep running), then run this command again")
+        raise CommandRefused("this node's server runs: stop it first (the others keep running), then run this command again")
     view, server_id = _require_adoptable_member(world, settings, me, disk, existing_record, member_address)
     record = existing_record if existing_record is not None else create_adoption_record(world, settings, me, view, disk)
     ensure_cluster_id_and_password(world, settings, record)
@@ -104,23 +104,25 @@ def _require_adoptable_member(
     Raises Refused if the disk, the Auto Scaling group or the cluster record does not fit the ensemble.
     """
     if disk.state is not DiskState.DATA or disk.data is None:
-        raise Refused(
+        raise CommandRefused(
             f"{settings.node.data_dir} has no data to adopt ({disk.why or disk.state}); set node.data_dir to its dataDir"
         )
     view = world.server.read_configuration_and_identity(member_address)
     own_server = next((s for s in view.configuration.servers if s.address == me.address), None)
     if own_server is None:
-        raise Refused(f"the ensemble at {member_address} has no server at {me.address}: this node is not one of its members")
+        raise CommandRefused(
+            f"the ensemble at {member_address} has no server at {me.address}: this node is not one of its members"
+        )
     group = world.group.describe_group(frozenset({me.instance_id}))
     voters = len(view.configuration.voters)
     if group.desired < voters:
         # The leader would turn the voters beyond the desired capacity into observers, and the next stop could end the quorum.
-        raise Refused(
+        raise CommandRefused(
             f"the ensemble has {voters} voters, but the desired capacity of the Auto Scaling group {me.scope.group} is only "
             f"{group.desired}: attach all members to the group first"
         )
     if record is None and view.identity is not None:
-        raise Refused(
+        raise CommandRefused(
             f"the ensemble at {member_address} belongs to cluster {view.identity.cluster_id}, whose record is missing: restore it first"
         )
     if record is None:
@@ -128,18 +130,18 @@ def _require_adoptable_member(
     identity = ClusterIdentity(record.cluster_id, record.generation)
     is_early_member = view.identity is None and is_record_for_this_member(record, me, own_server.id)
     if record.scope != me.scope:
-        raise Refused(
+        raise CommandRefused(
             f"the record of cluster {settings.cluster} belongs to {'/'.join(record.scope)}, but this node to "
             f"{'/'.join(me.scope)}: nothing was done. Give this group another cluster name"
         )
     if view.identity is None and not is_early_member and record.source == SOURCE_ADOPTED:
         claimed_instances = ", ".join(sorted(claim.instance_id for claim in record.members.values()))
-        raise Refused(
+        raise CommandRefused(
             f"the ensemble at {member_address} belongs to no cluster yet, and the record of {settings.cluster}, written by "
             f"{record.seed}, does not contain this node: nothing was done. First adopt a member that it contains: {claimed_instances}"
         )
     if view.identity != identity and not is_early_member:
-        raise Refused(
+        raise CommandRefused(
             f"the ensemble at {member_address} belongs to {view.identity or 'no cluster yet'}, but the record of {settings.cluster} to "
             f"{identity}: nothing was done. Name a member of the latter with --through, or give this group another cluster name"
         )
@@ -193,7 +195,7 @@ def claim_existing_server_id(world: World, settings: Settings, me: LocalNode, se
     """
     stored = records.read_record(world.store, settings.cluster)
     if stored is None:
-        raise Refused("the cluster's record has disappeared; run the command again")
+        raise CommandRefused("the cluster's record has disappeared; run the command again")
     record, etag = stored
     claim = Claim(
         me.instance_id,
@@ -219,12 +221,12 @@ def wait_until_serving(world: World, settings: Settings) -> None:
 def adopt_sole_survivor(world: World, settings: Settings, observed: ObservedState) -> str:
     """Adopt this disk's data if all other members of a partly adopted ensemble are gone."""
     observation = observed.observation
-    record = known_record(observed)
+    record = require_record(observed)
     view = ClusterView(observation)
-    if serving := may_serve(observation, record):
-        raise Refused(f"{serving}: nothing was done. Name a member of it with --through")
+    if serving := explain_why_ensemble_may_serve(observation, record):
+        raise CommandRefused(f"{serving}: nothing was done. Name a member of it with --through")
     if observation.server.running:
-        raise Refused("this node's server runs: stop it first, then run this command again")
+        raise CommandRefused("this node's server runs: stop it first, then run this command again")
     assert observation.disk.myid is not None and view.newest_committed_configuration is not None
     if server_id_of(observation.me.instance_id, record) is None:
         claim_existing_server_id(world, settings, observation.me, observation.disk.myid)
@@ -238,14 +240,14 @@ def adopt_sole_survivor(world: World, settings: Settings, observed: ObservedStat
 def move_cluster_to_this_group(world: World, settings: Settings) -> str:
     """Move the cluster record to this node's Auto Scaling group, after the cluster's former group was replaced."""
     observed = observe_cluster(world, settings, NodeState(world))
-    record = known_record(observed)
+    record = require_record(observed)
     me = observed.observation.me
     if record.scope == me.scope and ClusterView(observed.observation).is_unadopted_voter:
         return adopt_sole_survivor(world, settings, observed)
     if record.scope == me.scope:
-        raise Refused(f"the cluster already belongs to this node's group {me.scope.group}: there is nothing to adopt")
+        raise CommandRefused(f"the cluster already belongs to this node's group {me.scope.group}: there is nothing to adopt")
     if record.scope.account_and_region != me.scope.account_and_region:
-        raise Refused(
+        raise CommandRefused(
             f"the cluster's record belongs to region {record.scope.region} of account {record.scope.account}. That ensemble may "
             f"still serve, which cannot be seen from {me.scope.region} of {me.scope.account}: nothing was done. Give this "
             "ensemble its own bucket; `zkboot restore --adopt-cluster-id` then copies the data into it"
@@ -253,12 +255,12 @@ def move_cluster_to_this_group(world: World, settings: Settings) -> str:
     left_behind = find_live_members_outside_group(world, record, me)
     names = ", ".join(sorted(left_behind))
     if left_behind and set(left_behind.values()) == {"shutting-down"}:
-        raise Refused(
+        raise CommandRefused(
             f"{names} of group {record.scope.group} are shutting down and may still serve: run the command again when they have "
             "terminated"
         )
     if left_behind:
-        raise Refused(
+        raise CommandRefused(
             f"{names} of group {record.scope.group} still run. If the cluster moved to another group now, they would halt: "
             "nothing was done. First set that group's desired capacity to 0 (its last member makes a backup); then run this "
             "command again, and continue with `zkboot restore`"

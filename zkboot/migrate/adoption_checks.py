@@ -16,7 +16,7 @@ from zkboot.migrate.former_server import FormerServer
 from zkboot.migrate.former_settings import SettingsComparison
 from zkboot.migrate.required_settings import effective_server_properties
 from zkboot.model import MAX_SERVER_ID, Configuration, Mode
-from zkboot.operator.preconditions import Refused
+from zkboot.operator.preconditions import CommandRefused
 from zkboot.policy.terms import majority_of
 from zkboot.settings.keys import EXTRA_PROPERTIES_KEY, Settings
 from zkboot.settings.loading import DEFAULT_SETTINGS_PATH
@@ -53,7 +53,7 @@ def require_adoptable(
     if comparison.settings_to_add:
         obstacles.append(describe_settings_to_add(comparison.settings_to_add, settings_path))
     if obstacles:
-        raise Refused("\n- ".join(["nothing was done, because zkboot cannot adopt this server yet:", *obstacles]))
+        raise CommandRefused("\n- ".join(["nothing was done, because zkboot cannot adopt this server yet:", *obstacles]))
     return comparison.change_notices
 
 
@@ -73,11 +73,13 @@ def check_running_server(
         file_members = former_server.parse_members(former.properties)
         own_id = dynamic_config.read_myid(settings.node.data_dir)
         if file_members is None or len(file_members.voters) < 3:
-            raise Refused(
+            raise CommandRefused(
                 f"{former.config_path} does not name three voters with one address each", "move the data with `zkboot import`"
             )
         if not any(server.client_port for server in file_members.servers):
-            raise Refused(f"{former.config_path} has no port without TLS, which zkboot needs", "add clientPort on every server")
+            raise CommandRefused(
+                f"{former.config_path} has no port without TLS, which zkboot needs", "add clientPort on every server"
+            )
         members = dynamic_config.resolve_host_names(file_members)
         others = [(server.address, server.client_port or port) for server in members.voters if server.id != own_id]
         serving = [
@@ -133,7 +135,7 @@ def _check_local_server(
 def require_former_server_stopped(settings: Settings) -> None:
     """Raise Refused if the former server runs again, or if systemd would start it again."""
     if obstacles := "; ".join(_find_second_server_obstacles(settings, Configuration(0, ()))):
-        raise Refused(f"nothing was done: {obstacles}")
+        raise CommandRefused(f"nothing was done: {obstacles}")
 
 
 def _find_second_server_obstacles(settings: Settings, members: Configuration) -> Iterator[str]:

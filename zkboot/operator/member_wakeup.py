@@ -13,35 +13,35 @@ from zkboot.steps import step
 from zkboot.world import World
 
 
-def wake_members(world: World, settings: Settings, seen: Observation | None) -> bool:
+def wake_members(world: World, settings: Settings, observation: Observation | None) -> bool:
     """Make the serving members read the record, by writing their configuration again unchanged. Return whether that worked.
 
     Members that serve read the record only after a reconfiguration. One call is not enough, because a member may have read the
     record right before the intent was written. The write goes through this node's own server if possible, which stops last.
     """
-    quorum = seen.quorum if seen is not None else None
-    if seen is None or not isinstance(quorum, Quorum):
+    quorum = observation.quorum if observation is not None else None
+    if observation is None or not isinstance(quorum, Quorum):
         return False
     leader = quorum.configuration.find_server(quorum.leader)
     assert leader is not None
     with suppress(StaleState, UnknownFact):
-        secret = read_super_password(context_for_command(world, settings, ObservedState(seen, "")))
+        secret = read_super_password(build_action_context(world, settings, ObservedState(observation, "")))
         with step("wake"):
-            through = seen.me.address if can_own_server_take_admin_request(ClusterView(seen)) else leader.address
-            world.server.reconfigure(through, secret, Reconfiguration((leader,), (), quorum.configuration.version))
+            address = observation.me.address if can_own_server_take_admin_request(ClusterView(observation)) else leader.address
+            world.server.reconfigure(address, secret, Reconfiguration((leader,), (), quorum.configuration.version))
         return True
     return False
 
 
-def context_for_command(world: World, settings: Settings, found: ObservedState) -> ActionContext:
+def build_action_context(world: World, settings: Settings, observed: ObservedState) -> ActionContext:
     """Build the context that actions need, for an operator's command instead of a cycle."""
-    seen = found.observation
+    observation = observed.observation
     return ActionContext(
         world,
         settings,
-        seen,
-        ClusterView(seen),
-        found.record_etag,
+        observation,
+        ClusterView(observation),
+        observed.record_etag,
         Decision(1, Action.STOP_FOR_INTENT, ""),
         lambda text: None,
         lambda: None,

@@ -17,16 +17,16 @@ from zkboot.settings.keys import Aws, Settings
 from zkboot.settings.loading import load_settings
 from zkboot.text import escape_unprintable
 
-TAG = "zkboot:cluster"
+CLUSTER_TAG = "zkboot:cluster"
 # These settings hold on this machine too. The others are ignored, as they name the nodes' programs, folders, proxy and profiles.
-SHARED = (
+SETTINGS_TAKEN_FROM_STACK = (
     *("aws.bucket", "aws.log_group", "zookeeper.tls", "zookeeper.jute_maxbuffer", "timing.recover_interval"),
     *(f"backup.{key}" for key in ("bucket", "prefix", "endpoint", "stream", "copy_bucket", "copy_region", "copy_endpoint")),
 )
-IN_USER_DATA = re.compile(r"path: /etc/zkboot/zkboot\.toml\n(?: {4}.*\n)*? {4}content: (\S+)")
+SETTINGS_IN_USER_DATA_PATTERN = re.compile(r"path: /etc/zkboot/zkboot\.toml\n(?: {4}.*\n)*? {4}content: (\S+)")
 
 
-def access(region: str | None, cluster: str | None = None) -> Aws:
+def build_aws_settings(region: str | None, cluster: str | None = None) -> Aws:
     """Validate the region and the cluster name that the operator typed, and return AWS settings for them. Raises UsageError."""
     if cluster is not None and not string_formats.CLUSTER_NAME.matches(cluster):
         raise UsageError(
@@ -39,59 +39,62 @@ def access(region: str | None, cluster: str | None = None) -> Aws:
     return Aws(bucket="", region=region)
 
 
-def groups(aws: Aws, cluster: str = "") -> tuple[dict[str, list[Any]], float]:
+def find_auto_scaling_groups(aws: Aws, cluster: str = "") -> tuple[dict[str, list[Any]], float]:
     """Return the Auto Scaling groups of this cluster or of all clusters, by cluster, and the time of AWS's clock.
 
     The groups are as AWS describes them, and the observers' group comes last. Raises UsageError.
     """
-    wanted = {"Name": f"tag:{TAG}", "Values": [cluster]} if cluster else {"Name": "tag-key", "Values": [TAG]}
-    found: dict[str, list[Any]] = {}
+    tag_filter = {"Name": f"tag:{CLUSTER_TAG}", "Values": [cluster]} if cluster else {"Name": "tag-key", "Values": [CLUSTER_TAG]}
+    groups_by_cluster: dict[str, list[Any]] = {}
     with translate_aws_errors("autoscaling:DescribeAutoScalingGroups", aws.region):
         paginator = get_shared_clients(aws).get_client("autoscaling").get_paginator("describe_auto_scaling_groups")
-        pages = list(paginator.paginate(Filters=[wanted], PaginationConfig={"PageSize": 100}))
-        for group in sorted((g for page in pages for g in page["AutoScalingGroups"]), key=lambda g: g["AutoScalingGroupName"]):
-            found.setdefault(tags_of(group)[TAG], []).append(group)
-    if cluster and cluster not in found:
+        pages = list(paginator.paginate(Filters=[tag_filter], PaginationConfig={"PageSize": 100}))
+        for group in sorted(
+            (described for page in pages for described in page["AutoScalingGroups"]),
+            key=lambda described: described["AutoScalingGroupName"],
+        ):
+            groups_by_cluster.setdefault(parse_tags(group)[CLUSTER_TAG], []).append(group)
+    if cluster and cluster not in groups_by_cluster:
         advice = (
             "check --cluster, --region and AWS_PROFILE; `zkboot clusters` lists the clusters."
             " If the stack is gone, --set aws.bucket=BUCKET finds its backups"
         )
-        raise UsageError(f"no Auto Scaling group in {aws.region} has the tag {TAG}={cluster}", advice)
-    return found, parse_response_date(pages[0])
+        raise UsageError(f"no Auto Scaling group in {aws.region} has the tag {CLUSTER_TAG}={cluster}", advice)
+    return groups_by_cluster, parse_response_date(pages[0])
 
 
-def tags_of(resource: Mapping[str, Any]) -> dict[str, str]:
+def parse_tags(resource: Mapping[str, Any]) -> dict[str, str]:
     return {tag["Key"]: tag["Value"] for tag in resource.get("Tags", ())}
 
 
-def settings(cluster: str, region: str | None, overrides: Mapping[str, str]) -> Settings:
+def load_cluster_settings(cluster: str, region: str | None, overrides: Mapping[str, str]) -> Settings:
     """Return the cluster's settings for this machine. If `overrides` names the bucket, the stack need not exist any more."""
-    aws = access(region, cluster)
-    shared = {}
+    aws = build_aws_settings(region, cluster)
+    from_stack = {}
     try:
-        tables = {} if "aws.bucket" in overrides else _of_stack(aws, cluster)
-        for section, _, key in (name.partition(".") for name in SHARED):
+        tables = {} if "aws.bucket" in overrides else _read_stack_settings(aws, cluster)
+        for section, _, key in (name.partition(".") for name in SETTINGS_TAKEN_FROM_STACK):
             value = (tables.get(section) or {}).get(key)
             if value is not None:
-                shared[f"{section}.{key}"] = str(value)
+                from_stack[f"{section}.{key}"] = str(value)
     except (ValueError, AttributeError) as error:
         advice = "run terraform apply, or name the bucket: --set aws.bucket=NAME"
         raise SettingsError(f"the settings of cluster {cluster} cannot be read from its stack: {error}", advice) from error
-    own = {"cluster": cluster, "aws.region": aws.region, "aws.log_group": f"/zkboot/{cluster}"}
-    return load_settings(os.devnull, {**own, **shared, **overrides})
+    defaults = {"cluster": cluster, "aws.region": aws.region, "aws.log_group": f"/zkboot/{cluster}"}
+    return load_settings(os.devnull, {**defaults, **from_stack, **overrides})
 
 
-def _of_stack(aws: Aws, cluster: str) -> Any:
+def _read_stack_settings(aws: Aws, cluster: str) -> Any:
     """Read the settings from the stack's SSM parameter, or from the user data if the stack has none. Raises ValueError."""
     if text := S3Store(Settings(cluster, aws)).get_secret(f"/zkboot/{cluster}/stack"):
         return json.loads(text)
-    template = get_launch_template_spec(groups(aws, cluster)[0][cluster][0])
+    template = get_launch_template_spec(find_auto_scaling_groups(aws, cluster)[0][cluster][0])
     with translate_aws_errors("ec2:DescribeLaunchTemplateVersions", f"the launch template of {cluster}"):
-        asked = {"LaunchTemplateId": template["LaunchTemplateId"], "Versions": [template.get("Version", "$Default")]}
+        parameters = {"LaunchTemplateId": template["LaunchTemplateId"], "Versions": [template.get("Version", "$Default")]}
         (version,) = (
-            get_shared_clients(aws).get_client("ec2").describe_launch_template_versions(**asked)["LaunchTemplateVersions"]
+            get_shared_clients(aws).get_client("ec2").describe_launch_template_versions(**parameters)["LaunchTemplateVersions"]
         )
-    found = IN_USER_DATA.search(base64.b64decode(version["LaunchTemplateData"].get("UserData", "")).decode())
-    if found is None:
+    match = SETTINGS_IN_USER_DATA_PATTERN.search(base64.b64decode(version["LaunchTemplateData"].get("UserData", "")).decode())
+    if match is None:
         raise ValueError("the user data has no zkboot.toml")
-    return tomllib.loads(base64.b64decode(found[1]).decode())
+    return tomllib.loads(base64.b64decode(match[1]).decode())

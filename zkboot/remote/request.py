@@ -18,21 +18,21 @@ from zkboot import files
 from zkboot.errors import UnknownFact, UsageError, ZkbootError
 from zkboot.text import escape_unprintable
 
-LIFE = 120
-QUESTION = "zkboot asks: "  # begins the last line on standard error, if the member has a question
-AGAIN = "run the command again"
-UNREADABLE = "the request cannot be read"
-BEGUN = b"begun\n"  # begins the file of a request; the result is appended
+REQUEST_TTL_SECONDS = 120
+QUESTION_PREFIX = "zkboot asks: "  # begins the last line on standard error, if the member has a question
+RETRY_ADVICE = "run the command again"
+UNREADABLE_REQUEST_MESSAGE = "the request cannot be read"
+STARTED_MARKER = b"begun\n"  # begins the file of a request; the result is appended
 
 
-class Question(NamedTuple):
+class ConfirmationQuestion(NamedTuple):
     effect: str  # for the operator
     plan: str  # a digest of what would be done
     before: str = ""  # replaces --before, so that the newest restore point or "10m ago" stays the same transaction
 
 
-class Answer(NamedTuple):
-    code: int
+class CommandResult(NamedTuple):
+    exit_code: int
     output: str
     errors: str
 
@@ -47,11 +47,11 @@ class Request(NamedTuple):
     caller: str = ""  # the ARN that the sender claims, which proves nothing
 
     @property
-    def heading(self) -> str:
+    def log_heading(self) -> str:
         """The beginning of the member's first log message for this request."""
         return f"{'confirmed' if self.plan else 'requested'}: zkboot {escape_unprintable(shlex.join(self.argv))}"
 
-    def encoded(self) -> str:
+    def encode(self) -> str:
         """Return the request as text without any character that is special to a shell.
 
         An empty `caller` is left out, because images up to 0.9.0 refuse that key.
@@ -60,40 +60,42 @@ class Request(NamedTuple):
         return base64.urlsafe_b64encode(json.dumps(fields).encode()).decode()
 
 
-def decoded(text: str) -> Request:
+def decode_request(text: str) -> Request:
     """Decode a request and validate the types of its fields. Raises UsageError."""
     try:
         request = Request(**json.loads(base64.urlsafe_b64decode(text)))
-        typed = [*map(type, request)] == [str, int, int, list, str, str, str] and {*map(type, request.argv)} == {str}
+        is_well_typed = [*map(type, request)] == [str, int, int, list, str, str, str] and {*map(type, request.argv)} == {str}
     except (ValueError, TypeError):
-        typed = False
-    if not typed or not re.fullmatch("[0-9a-f]{32}", request.id):
-        raise UsageError(UNREADABLE, "send it with `zkboot COMMAND --cluster NAME`, of the image's version")
+        is_well_typed = False
+    if not is_well_typed or not re.fullmatch("[0-9a-f]{32}", request.id):
+        raise UsageError(UNREADABLE_REQUEST_MESSAGE, "send it with `zkboot COMMAND --cluster NAME`, of the image's version")
     return request
 
 
-def once(request: Request, run_dir: str, now: float, carry_out: Callable[[], Answer]) -> Answer:
+def execute_at_most_once(request: Request, run_dir: str, now: float, execute: Callable[[], CommandResult]) -> CommandResult:
     """Execute a request unless it has expired. A duplicate of the request waits for the first copy, and gets the same result."""
     with files.os_errors_as_unknown_fact():
         os.makedirs(f"{run_dir}/requests", exist_ok=True)
-        kept = os.fdopen(os.open(f"{run_dir}/requests/{request.id}", os.O_RDWR | os.O_CREAT, 0o600), "r+b", buffering=0)
-    with kept:
+        request_file = os.fdopen(os.open(f"{run_dir}/requests/{request.id}", os.O_RDWR | os.O_CREAT, 0o600), "r+b", buffering=0)
+    with request_file:
         with files.os_errors_as_unknown_fact():
-            fcntl.flock(kept, fcntl.LOCK_EX)
-            if stored := kept.read():
-                return _of_first_copy(stored)
+            fcntl.flock(request_file, fcntl.LOCK_EX)
+            if stored := request_file.read():
+                return _parse_stored_result(stored)
             if now > request.expires:
-                raise ZkbootError(f"nothing was done, because the request arrived {now - request.expires:.0f} s too late", AGAIN)
-            kept.write(BEGUN)
-        answer = carry_out()
+                raise ZkbootError(
+                    f"nothing was done, because the request arrived {now - request.expires:.0f} s too late", RETRY_ADVICE
+                )
+            request_file.write(STARTED_MARKER)
+        answer = execute()
         with suppress(OSError):  # then a further copy says that the outcome is unknown
-            kept.write(json.dumps(answer).encode())
+            request_file.write(json.dumps(answer).encode())
         return answer
 
 
-def _of_first_copy(stored: bytes) -> Answer:
+def _parse_stored_result(stored: bytes) -> CommandResult:
     try:
-        return Answer(*json.loads(stored.removeprefix(BEGUN)))
+        return CommandResult(*json.loads(stored.removeprefix(STARTED_MARKER)))
     except ValueError:
         problem = "the outcome is unknown: the request was sent twice, and the first copy has ended without an answer"
         raise UnknownFact(problem, "see `zkboot logs` and `zkboot status`") from None

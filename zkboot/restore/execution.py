@@ -7,7 +7,7 @@ region or with a new bucket, `first_record` creates the cluster from the backup.
 from zkboot.errors import EXIT_DONE, EXIT_FAILED
 from zkboot.loop.cycle import CycleLogger, CycleResult
 from zkboot.loop.cycle_commands import bootstrap_node
-from zkboot.operator import commands
+from zkboot.operator import forced_recovery
 from zkboot.record import store as records
 from zkboot.restore import first_record
 from zkboot.restore.plans import RestorePlan
@@ -28,7 +28,7 @@ def execute_restore_plan(world: World, settings: Settings, log: CycleLogger, pla
         log(cycle)
 
     if plan.cluster_has_record:
-        exit_code = commands.replace(world, settings, log_and_remember, "restore", replace_live, plan.source)
+        exit_code = forced_recovery.start_new_generation(world, settings, log_and_remember, "restore", replace_live, plan.source)
     else:
         first_record.create_record_for_restore(world, settings, plan.source, plan.lossless)
         exit_code = bootstrap_node(world, settings, log_and_remember)

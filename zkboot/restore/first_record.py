@@ -24,7 +24,7 @@ from zkboot.model import (
     Unknown,
 )
 from zkboot.operator import member_wakeup, preconditions
-from zkboot.operator.preconditions import Refused
+from zkboot.operator.preconditions import CommandRefused
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
@@ -38,12 +38,12 @@ def create_record_for_restore(world: World, settings: Settings, source: str, los
     `lossless` says that the source provably has every acknowledged write. The record is written only if no live node has data of
     the cluster. Raises Refused before anything was changed.
     """
-    preconditions.expect_no_pause(world, settings)
+    preconditions.require_not_paused(world, settings)
     observation = observe_cluster(world, settings, NodeState(world)).observation
     reports = ClusterView(observation).reports
     refusal = explain_why_creation_is_blocked(observation) or describe_nodes_with_data(world, observation, reports)
     if refusal:
-        raise Refused(f"nothing was done: cluster {settings.cluster} has no record, and {refusal}")
+        raise CommandRefused(f"nothing was done: cluster {settings.cluster} has no record, and {refusal}")
     identities: list[ClusterIdentity] = []
     for report in reports.values():
         reported = (report.identity, *(quarantined.identity for quarantined in report.archives))
@@ -70,7 +70,7 @@ def create_record_for_restore(world: World, settings: Settings, source: str, los
         zk_epoch=epoch,
         members={},
     )
-    context = member_wakeup.context_for_command(world, settings, ObservedState(observation._replace(record=base_record), ""))
+    context = member_wakeup.build_action_context(world, settings, ObservedState(observation._replace(record=base_record), ""))
     record = build_restore_record(context._replace(decision=context.decision._replace(lossless=lossless)), backup, source)
     with step("report joining"):
         write_own_report(world, settings, observation, ClusterView(observation), ReportedState.JOINING)
@@ -82,7 +82,9 @@ def create_record_for_restore(world: World, settings: Settings, source: str, los
                 record._replace(members={settings.ensemble.id_offset + 1: build_own_claim(context, {})}),
             )
     except StaleState as error:
-        raise Refused(f"another node has just written the record: nothing was done; run the command again ({error})") from error
+        raise CommandRefused(
+            f"another node has just written the record: nothing was done; run the command again ({error})"
+        ) from error
 
 
 def explain_why_creation_is_blocked(observation: Observation) -> str:
@@ -128,7 +130,7 @@ def find_known_cluster_id(world: World, settings: Settings, identities: list[Clu
     marker_id = world.store.get_secret(settings.aws.witness)
     known_ids = {identity.cluster_id for identity in identities} | ({marker_id} if marker_id else set())
     if len(known_ids) > 1:
-        raise Refused(
+        raise CommandRefused(
             f"two clusters have existed here, {' and '.join(sorted(known_ids))}: nothing was done. Remove the reports of one of them "
             f"under control/{settings.cluster}/reports/, or the parameter {settings.aws.witness}"
         )

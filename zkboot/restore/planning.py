@@ -14,7 +14,7 @@ from zkboot.backup.verify import LogCallback, verify_and_mark_backup
 from zkboot.errors import UnknownFact, UsageError
 from zkboot.loop.cycle import plan_cycle
 from zkboot.model import BackupSummary, ClusterIdentity, ClusterRecord, GenerationState
-from zkboot.operator.preconditions import Refused
+from zkboot.operator.preconditions import CommandRefused
 from zkboot.record import store as records
 from zkboot.restore import clone_warnings, plans, source_selection
 from zkboot.restore.seed_files import require_disk_space
@@ -65,7 +65,7 @@ def plan_restore(
     manifest = chain.manifest
     has_lossless_proof = chain.last_zxid in lossless_ends and entry.drill_differed_at is None
     if request.planned_move and not has_lossless_proof:
-        raise Refused(
+        raise CommandRefused(
             f"{repository.location} has no proof that cluster {cluster_id} has stopped at 0x{chain.last_zxid:x}: nothing was done",
             "scale it to zero and wait until all its instances are terminated, or remove --planned-move",
         )

@@ -6,7 +6,7 @@ from zkboot.backup import moved_marker
 from zkboot.backup.catalogue import Catalogue
 from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import BackupRepository, BackupWithManifest
-from zkboot.operator.preconditions import Refused
+from zkboot.operator.preconditions import CommandRefused
 from zkboot.record import store as records
 from zkboot.restore.plans import RestoreRequest
 from zkboot.settings.loading import Settings
@@ -60,7 +60,7 @@ def decide_source_cluster_id(
     ):
         return own_cluster_id  # this cluster has no backup of its own yet, and its stream continues an adopted backup
     if not request.allow_other_cluster:
-        raise Refused(describe_foreign_backup(selected, settings.cluster, own_cluster_id))
+        raise CommandRefused(describe_foreign_backup(selected, settings.cluster, own_cluster_id))
     return selected.cluster_id
 
 
@@ -89,17 +89,17 @@ def find_only_cluster_id(repository: BackupRepository) -> str:
 
 def refuse_none_or_many_clusters(
     repository: BackupRepository, backups: Mapping[str, list[Manifest]], filter_clause: str
-) -> Refused:
+) -> CommandRefused:
     """Return the refusal for a location with the backups of no cluster, or of several.
 
     `backups` has the backups of each cluster, newest first. `filter_clause` says which backups were looked for.
     """
     if not backups and not filter_clause:
         error = repository.no_backup_error()
-        return Refused(error.problem, error.next_step)
+        return CommandRefused(error.problem, error.next_step)
     if not backups:
-        return Refused(f"there is no backup under {repository.location.url}{filter_clause}", "zkboot backups lists them")
-    return Refused(
+        return CommandRefused(f"there is no backup under {repository.location.url}{filter_clause}", "zkboot backups lists them")
+    return CommandRefused(
         f"{repository.location.url} has backups of {len(backups)} clusters, and it is not known which of them you mean: "
         f"nothing was done. Add {' or '.join(describe_cluster_choices(repository, backups))}"
     )

@@ -13,7 +13,7 @@ from typing import NamedTuple
 from zkboot.backup import progress
 from zkboot.backup.repository import BackupRepository
 from zkboot.errors import EndedBySignal, StaleState, UnknownFact, UsageError, ZkbootError
-from zkboot.operator.preconditions import Refused
+from zkboot.operator.preconditions import CommandRefused
 from zkboot.record import store as records
 from zkboot.restore import live_subtree, past_znodes, restore_point_parser, subtree_diff
 from zkboot.restore.subtree_diff import AclChange, CounterIncrement, SubtreePlan, ZnodeChange, ZnodesByPath
@@ -128,7 +128,9 @@ def compare_with_past(
     if path not in past_znodes_by_path:
         later = f"It may have existed later, but {past.gap_reason}. " if past.gap_reason else ""
         when = describe_restore_point(past._replace(gap_reason=""))
-        raise Refused(f"{path} did not exist {when}: nothing was done. {later}{format_history_command(path)} tells when it did")
+        raise CommandRefused(
+            f"{path} did not exist {when}: nothing was done. {later}{format_history_command(path)} tells when it did"
+        )
     with ensemble.open_session() as session:  # only now: reading the past can take minutes
         session.await_result(session.client.sync_async("/"))
         current = live_subtree.read_live_subtree(session, path, PROTECTED_PATHS)
@@ -142,14 +144,16 @@ def require_restorable(past: ZnodesByPath, current: ZnodesByPath, plan: SubtreeP
     for path, znode in current.items():
         if znode.kind == "ephemeral" and path in past and past[path].kind != "ephemeral":
             advice = f"stop the client with session 0x{znode.stat.ephemeral_owner % (1 << 64):x} first"
-            raise Refused(f"{escape_unprintable(path)} is an ephemeral znode now: nothing was done", advice)
+            raise CommandRefused(f"{escape_unprintable(path)} is an ephemeral znode now: nothing was done", advice)
     for change in plan.ordered_changes:
         if change.max_bytes <= max_request_bytes:  # this upper bound is cheaper than the exact length
             continue
         length = live_subtree.measure_request_bytes(change)
         if length > max_request_bytes:
             size_advice = f"set zookeeper.jute_maxbuffer = {length} or more on every node"
-            raise Refused(f"{escape_unprintable(change.path)} is larger than the servers accept: nothing was done", size_advice)
+            raise CommandRefused(
+                f"{escape_unprintable(change.path)} is larger than the servers accept: nothing was done", size_advice
+            )
 
 
 def format_history_command(path: str) -> str:

@@ -11,7 +11,7 @@ from tests.lab.sim.simulation import Simulation
 from zkboot.loop import cycle_commands
 from zkboot.loop.cycle import log_nothing
 from zkboot.migrate import adopt
-from zkboot.operator import commands, restart
+from zkboot.operator import forced_recovery, rolling_restart
 from zkboot.record import json_format
 from zkboot.stream.search import NoBackupBeforeRestorePoint
 from zkboot.tls.tls_stages import STAGE_BY_TLS_SETTING
@@ -163,7 +163,9 @@ class Faults:
         typing, wish = own.choice(nodes), own.choice(list(STAGE_BY_TLS_SETTING))
         for node in nodes if self.wishes else ():
             node.wish = wish
-        self.sim.command(typing, "restart", lambda: restart.begin(typing.world, typing.settings, lambda effect: None))
+        self.sim.command(
+            typing, "restart", lambda: rolling_restart.begin_rolling_restart(typing.world, typing.settings, lambda effect: None)
+        )
         self.sim.run(own.uniform(0, 10))
 
     def half_dead(self) -> None:
@@ -202,7 +204,7 @@ class Faults:
             node.tell(f"its clock jumps by {node.skew:.0f} s")
 
     def abort(self, node: Node) -> None:
-        self.sim.command(node, "abort", lambda: commands.abort(node.world, node.settings))
+        self.sim.command(node, "abort", lambda: forced_recovery.abort_intent(node.world, node.settings))
 
     def leave(self, node: Node) -> None:
         """Type `leave` on the node.
@@ -243,7 +245,7 @@ class Faults:
         self.sim.command(
             node,
             f"{command}{f' {source}' if source else ''}{' --replace-live' if live else ''}",
-            lambda: commands.replace(node.world, node.settings, log_nothing, command, live, source),
+            lambda: forced_recovery.start_new_generation(node.world, node.settings, log_nothing, command, live, source),
         )
         if self.random.random() < 0.3:
             self.for_a_while(partial(self.sim.interrupt, node))

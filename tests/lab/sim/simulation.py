@@ -17,7 +17,7 @@ from zkboot import model, steps
 from zkboot.errors import StaleState, ZkbootError
 from zkboot.loop import cycle, shutdown
 from zkboot.model import Action, Mode
-from zkboot.operator import commands
+from zkboot.operator import forced_recovery
 from zkboot.policy.terms import voter_count_for_capacity
 from zkboot.record import json_format
 from zkboot.settings import loading
@@ -226,7 +226,11 @@ class Simulation(Scheduler):
 
     def type_in(self, node: Node, command: str, live: bool = False, source: str = "") -> None:
         """Type `reseed`, `restore SOURCE` or `create`. `live` adds --replace-live."""
-        self.command(node, command, lambda: commands.replace(node.world, node.settings, cycle.log_nothing, command, live, source))
+        self.command(
+            node,
+            command,
+            lambda: forced_recovery.start_new_generation(node.world, node.settings, cycle.log_nothing, command, live, source),
+        )
 
     def _command(self, node: Node, boots: int, name: str, effect: Callable[[], object]) -> None:
         node.tell(f"an operator types `{name}`")

@@ -33,7 +33,7 @@ from zkboot.model import (
     Server,
     Unknown,
 )
-from zkboot.operator import commands
+from zkboot.operator import forced_recovery
 from zkboot.policy import cluster_creation, majority_lost, member, no_quorum, reports, start_configuration, terminating, terms
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.table import ROWS
@@ -227,7 +227,7 @@ def one_turn(world: World, settings: Settings, say: CycleLogger, record: Cluster
     return cycle.run_cycle(world, settings)
 
 
-NOBODY_AWAITED: Switch = [(commands, "follow", one_turn)]
+NOBODY_AWAITED: Switch = [(forced_recovery, "follow", one_turn)]
 LEADER_UNPROVED: Switch = [(actions, "EFFECTS", actions.ACTION_HANDLERS | {Action.REJOIN: membership_changes.join_ensemble})]
 BACKUP_FIRST: Switch = everywhere(policy, "backup_is_ahead", any_backup)
 NO_LAST_BACKUP: Switch = everywhere(policy, "to_zero", without_a_last_backup)

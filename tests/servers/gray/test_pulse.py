@@ -11,7 +11,7 @@ from tests.lab import gray as faults
 from tests.lab.region import Region
 from tests.lab.servers import IDENTITY, Machine, machines
 from tests.lab.story import have_it_look, hear
-from zkboot.cli import status
+from zkboot.cli import node_status
 from zkboot.model import Configuration, Mode, ProbeResult, Role, TlsStage
 from zkboot.tls import authority
 from zkboot.zookeeper.config import tls_files
@@ -47,7 +47,9 @@ def test_each_fault_shows_also_with_local_sessions(tmp_path: Path) -> None:
         expect_well(leader)
         expect_well(observer)
         assert leader.server.inspect_process().io_bytes and leader.server.inspect_process(wait_longer=True).mode is Mode.LEADER
-        assert not any(one.unknown for one in status.ask([leader.line(), observer.line()], 30).values())
+        assert not any(
+            one.counters_unknown for one in node_status.fetch_server_stats([leader.line(), observer.line()], 30).values()
+        )
         with faults.stuck(pid_of(observer), faults.FSYNC):
             first, second = take(observer), take(observer)
             assert second.seconds is not None and second.zxid > first.zxid and second.flushed == first.flushed

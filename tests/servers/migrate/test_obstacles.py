@@ -11,7 +11,7 @@ from tests.lab.settings import zookeeper_home
 from zkboot.migrate import adoption_checks, former_settings, start_checks
 from zkboot.migrate.former_server import FormerServer
 from zkboot.migrate.required_settings import JAAS_CONFIG_PROPERTY, SASL_PROVIDER_CLASS
-from zkboot.operator.preconditions import Refused
+from zkboot.operator.preconditions import CommandRefused
 from zkboot.settings.keys import Aws, Node, Settings, Zookeeper
 from zkboot.zookeeper.config import dynamic_config
 
@@ -88,7 +88,7 @@ def test_a_service_that_would_start_a_second_server_is_refused(
     (tmp_path / "systemctl").write_text(f'#!/bin/sh\n[ "$*" = "{question} confluent-zookeeper" ] && echo {answer}\n')
     (tmp_path / "systemctl").chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path))
-    with pytest.raises(Refused, match=r"sudo systemctl disable --now confluent-zookeeper$"):
+    with pytest.raises(CommandRefused, match=r"sudo systemctl disable --now confluent-zookeeper$"):
         adoption_checks.require_former_server_stopped(settings)
     assert 'set node.service = "process"' in next(
         start_checks.find_start_obstacles(settings._replace(node=settings.node._replace(service="systemd")), None)

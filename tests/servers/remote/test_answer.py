@@ -11,9 +11,9 @@ from typing import Any
 import pytest
 
 from tests.lab.laptop import Typed, zkboot
-from zkboot.cli import answering, sending
+from zkboot.cli import request_handler, request_sender
 from zkboot.errors import UnknownFact
-from zkboot.remote.request import QUESTION, Answer, Request, decoded, once
+from zkboot.remote.request import QUESTION_PREFIX, CommandResult, Request, decode_request, execute_at_most_once
 
 
 @pytest.fixture(autouse=True)
@@ -26,7 +26,7 @@ def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 def answer(document: str, line: str, **more: Any) -> Typed:
     request = Request("a" * 32, int(time.time()) + 600, 1, line.split())._replace(**more)
-    return zkboot("answer", document, "--", request.encoded(), cluster="")
+    return zkboot("answer", document, "--", request.encode(), cluster="")
 
 
 @pytest.mark.parametrize(
@@ -54,22 +54,22 @@ def test_a_request_that_cannot_be_read(wrong: dict[str, Any]) -> None:
 
 def test_a_command_stops_at_its_question_even_with_confirm_and_comes_only_once() -> None:
     first, second = (answer("rescue", "reseed --confirm orders") for _ in range(2))
-    assert first.code == 0 and json.loads(first.err.removeprefix(QUESTION))["effect"].startswith("stops every member")
+    assert first.code == 0 and json.loads(first.err.removeprefix(QUESTION_PREFIX))["effect"].startswith("stops every member")
     assert second == first == answer("rescue", "reseed", expires=0), "also a copy that comes late"
 
 
 def test_a_second_copy_waits_for_the_first_and_never_runs(tmp_path: Path) -> None:
     request, begun, may_end = Request("b" * 32, 10, 1, ["backup"]), Event(), Event()
 
-    def work() -> Answer:
+    def work() -> CommandResult:
         begun.set()
         assert may_end.wait(60)
-        return Answer(0, "done", "")
+        return CommandResult(0, "done", "")
 
     with ThreadPoolExecutor() as pool:
-        first = pool.submit(once, request, str(tmp_path), 0, work)
+        first = pool.submit(execute_at_most_once, request, str(tmp_path), 0, work)
         assert begun.wait(60)
-        second = pool.submit(once, request, str(tmp_path), 0, lambda: Answer(1, "twice", ""))
+        second = pool.submit(execute_at_most_once, request, str(tmp_path), 0, lambda: CommandResult(1, "twice", ""))
         assert not wait([second], 0.2).done
         may_end.set()
         assert first.result() == second.result() == (0, "done", "")
@@ -78,9 +78,9 @@ def test_a_second_copy_waits_for_the_first_and_never_runs(tmp_path: Path) -> Non
 def test_after_a_first_copy_that_has_crashed_the_outcome_is_unknown(tmp_path: Path) -> None:
     request = Request("b" * 32, 10, 1, ["backup"])
     with pytest.raises(StopIteration):
-        once(request, str(tmp_path), 0, iter(()).__next__)
+        execute_at_most_once(request, str(tmp_path), 0, iter(()).__next__)
     with pytest.raises(UnknownFact, match="the outcome is unknown"):
-        once(request, str(tmp_path), 20, lambda: Answer(0, "twice", ""))
+        execute_at_most_once(request, str(tmp_path), 20, lambda: CommandResult(0, "twice", ""))
 
 
 def test_a_late_request_does_nothing() -> None:
@@ -89,13 +89,13 @@ def test_a_late_request_does_nothing() -> None:
 
 def test_typed_text_arrives_as_it_is_and_means_nothing_to_a_shell() -> None:
     path = "/a'b\"c $(d) `e`\n{{ f }} \\ é"
-    argv = sending.for_member(["restore", "--cluster=orders", "--path", path, "--region", "eu-west-1"])
-    text = Request("a" * 32, 0, 0, argv).encoded()
-    assert re.fullmatch("[A-Za-z0-9_=-]+", text) and decoded(text).argv == ["restore", "--path", path]
+    argv = request_sender.strip_routing_options(["restore", "--cluster=orders", "--path", path, "--region", "eu-west-1"])
+    text = Request("a" * 32, 0, 0, argv).encode()
+    assert re.fullmatch("[A-Za-z0-9_=-]+", text) and decode_request(text).argv == ["restore", "--path", path]
 
 
 def test_long_output_keeps_whole_lines_and_its_end() -> None:
-    output = answering.shortened("".join(f'{{"é": {number}}}\n' for number in range(9000)), as_json=True)
+    output = request_handler.truncate_output("".join(f'{{"é": {number}}}\n' for number in range(9000)), as_json=True)
     assert len(output.encode()) < 24_000 and [json.loads(line) for line in output.splitlines()][-1] == {"é": 8999}
 
 

@@ -28,7 +28,7 @@ from tests.lab.network import Namespaces
 from tests.lab.schema import checked
 from tests.lab.settings import NO_STREAM, SMALL_JVM
 from tests.lab.story import newest
-from zkboot.remote import facts, holdups, verdict
+from zkboot.remote import cluster_facts, cluster_health, instance_problems
 from zkboot.settings.keys import Aws, Node, Settings
 from zkboot.zookeeper.process.join_diagnostics import NodeJoinDiagnostics
 
@@ -110,7 +110,7 @@ def expect_cause(zk: Group, new: Machine, cause: str) -> None:
 
 
 def test_each_cause_is_named_wherever_the_operator_looks(zk: Group, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    for module, minutes in ((verdict, "SETTLED"), (facts, "BOOT"), (holdups, "FRESH")):
+    for module, minutes in ((cluster_health, "SETTLED"), (cluster_facts, "BOOT"), (instance_problems, "FRESH")):
         monkeypatch.setattr(module, minutes, 0.0)
     region, (old,), ssm = zk.region, zk.living, zk.region.client("ssm")
     faults = no_s3, no_permission, no_ssm = (

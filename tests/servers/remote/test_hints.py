@@ -11,11 +11,11 @@ import pytest
 
 import zkboot
 from tests.lab import laptop
-from zkboot.cli import hints, parser, sending
-from zkboot.cli.hints import Hints
+from zkboot.cli import command_hints, parser, request_sender
+from zkboot.cli.command_hints import HintRewriter
 from zkboot.text import quote_for_shell
 
-PLACE = Hints("orders", "eu-west-1", ("aws.bucket=old",), copies=True)
+PLACE = HintRewriter("orders", "eu-west-1", ("aws.bucket=old",), copies=True)
 # Words that only name a command. They need more arguments, which only the operator knows.
 NAMED = ("zkboot import", "zkboot history", "zkboot show", "zkboot client")
 
@@ -36,21 +36,31 @@ def messages() -> Iterator[str]:
 
 
 def test_each_command_in_a_message_is_accepted_and_names_the_cluster() -> None:
-    said = [text for text in messages() if hints.ZKBOOT.search(text)]
-    lines = {found[0] for text in said for found in hints.ZKBOOT.finditer(PLACE.text(text)) if not found["sudo"]}
+    said = [text for text in messages() if command_hints.ZKBOOT_COMMAND_PATTERN.search(text)]
+    lines = {
+        found[0]
+        for text in said
+        for found in command_hints.ZKBOOT_COMMAND_PATTERN.finditer(PLACE.rewrite_text(text))
+        if not found["sudo"]
+    }
     assert len(lines) > 25
     for line in (line for line in lines if not line.startswith(tuple(f"{name} --" for name in NAMED))):
         argv = shlex.split(line)[1:]
-        options = parser.parse(argv)
+        options = parser.parse_command_line(argv)
         assert options.region and (options.command == "clusters" or options.cluster), line
-        if (way := options.definition.on_member) and way.when(options):
-            way.expect_allowed(sending.for_member(argv))
+        if (way := options.definition.on_member) and way.applies_to(options):
+            way.require_allowed_flags(request_sender.strip_routing_options(argv))
 
 
 def test_all_commands_with_a_cluster_are_known() -> None:
-    takes = {name: parser._with_options(parser.Parser(), one)._option_string_actions for name, one in parser.COMMANDS.items()}
-    assert {name for name, flags in takes.items() if "--cluster" in flags} == {*hints.ON_MEMBER, *hints.HERE}
-    assert {name for name, flags in takes.items() if "--copies" in flags} >= set(hints.OF_BUCKET)
+    takes = {
+        name: parser._add_command_options(parser.Parser(), one)._option_string_actions for name, one in parser.COMMANDS.items()
+    }
+    assert {name for name, flags in takes.items() if "--cluster" in flags} == {
+        *command_hints.COMMANDS_RUN_ON_MEMBER,
+        *command_hints.COMMANDS_RUN_LOCALLY,
+    }
+    assert {name for name, flags in takes.items() if "--copies" in flags} >= set(command_hints.BACKUP_READING_COMMANDS)
 
 
 @pytest.mark.parametrize(
@@ -68,14 +78,17 @@ def test_all_commands_with_a_cluster_are_known() -> None:
     ],
 )
 def test_what_is_added(said: str, shown: str) -> None:
-    place = Hints("a", "r")
-    assert place.text(said) == place.text(place.text(said)) == (shown or said)
-    assert json.loads(place.output(json.dumps({"message": said, "path": said}), "")) == {"message": shown or said, "path": said}
+    place = HintRewriter("a", "r")
+    assert place.rewrite_text(said) == place.rewrite_text(place.rewrite_text(said)) == (shown or said)
+    assert json.loads(place.rewrite_output(json.dumps({"message": said, "path": said}), "")) == {
+        "message": shown or said,
+        "path": said,
+    }
 
 
 @pytest.mark.parametrize("path", ["/a", """/it's "a" $(b) `c`; é""", "/no\u00a0break's\\\u200b", "/a\x1b[2J\nb", "/end."])
 def test_a_path_reaches_the_command_as_it_is(path: str) -> None:
-    line = Hints("a").text(f"zkboot show {quote_for_shell(path)} --before 0x5")
+    line = HintRewriter("a").rewrite_text(f"zkboot show {quote_for_shell(path)} --before 0x5")
     words = subprocess.run(["bash", "-c", f"printf '%s\\0' {line}"], capture_output=True, check=True).stdout.decode()
     assert line.isprintable() and words.split("\0")[1:-1] == ["show", path, "--before", "0x5", "--cluster", "a"]
 
@@ -86,12 +99,15 @@ def test_a_refused_name_stays_text() -> None:
 
 def test_help_is_a_command(capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(SystemExit):
-        parser.run(["help", "restore"])
+        parser.run_command_line(["help", "restore"])
     assert capsys.readouterr().out.startswith("usage: zkboot restore")
 
 
 def test_advice_stays_in_the_place_that_was_typed() -> None:
-    place = Hints(reading=(("--from", "s3://b/p/"), ("--as-of", "1795344420")))
-    assert place.text("type zkboot restore and a name") == "type zkboot restore --from s3://b/p/ --as-of 1795344420 and a name"
+    place = HintRewriter(location_flags=(("--from", "s3://b/p/"), ("--as-of", "1795344420")))
+    assert (
+        place.rewrite_text("type zkboot restore and a name")
+        == "type zkboot restore --from s3://b/p/ --as-of 1795344420 and a name"
+    )
     for said in ("`zkboot restore --abort`", "`zkboot restore --from s3://c/p/`"):
-        assert place.text(said) == said
+        assert place.rewrite_text(said) == said

@@ -10,7 +10,7 @@ import pytest
 from tests.lab.laptop import CLUSTER, Account, account, zkboot
 from tests.lab.region import BUCKET
 from tests.lab.schema import checked
-from zkboot.remote import discovery, facts, waiting
+from zkboot.remote import cluster_facts, discovery, rollout_wait
 
 
 @pytest.fixture(scope="module")
@@ -23,14 +23,14 @@ def region() -> Iterator[Account]:
 
 
 def test_settings_come_from_the_user_data_but_not_the_programs_and_the_proxy(region: Account) -> None:
-    found = discovery.settings(CLUSTER, None, {})
+    found = discovery.load_cluster_settings(CLUSTER, None, {})
     assert (found.aws.bucket, found.backup.prefix, found.node.java, found.aws.proxy) == (BUCKET, "old/", "java", "")
 
 
 def test_the_parameter_of_a_stack_is_enough(region: Account) -> None:
     told = {"aws": {"bucket": "theirs"}, "backup": {"prefix": None, "of_a_later_version": 1}, "timing": {"recover_interval": 90}}
     region.client("ssm").put_parameter(Name="/zkboot/new/stack", Value=json.dumps(told), Type="String")
-    found = discovery.settings("new", None, {})
+    found = discovery.load_cluster_settings("new", None, {})
     assert (found.backup.bucket, found.backup.prefix, found.timing.recover_interval) == ("theirs", "backups/new/", 90)
 
 
@@ -43,7 +43,7 @@ def test_the_backups_of_a_stack_that_is_gone_need_only_the_bucket(region: Accoun
 
 
 def test_a_launch_that_aws_refuses_ends_the_wait(region: Account, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(waiting, "REFUSED", 0)
+    monkeypatch.setattr(rollout_wait, "LAUNCH_REFUSAL_GRACE_SECONDS", 0)
     typed = zkboot("status", "--wait", "--timeout", "1m")
     assert typed.code == 1 and "AWS refuses to launch an instance: " in typed.err and "capacity" in typed.err
 
@@ -89,5 +89,7 @@ def test_an_image_is_named_with_its_versions(region: Account) -> None:
     ec2, versions = region.client("ec2"), {"version": "0.8.0", "zookeeper": "3.9.7", "java": "21"}
     image = ec2.register_image(Name="zkboot")["ImageId"]
     ec2.create_tags(Resources=[image], Tags=[{"Key": f"zkboot:{key}", "Value": value} for key, value in versions.items()])
-    named = facts.versions_of(discovery.access(None), {image, "ami-foreign"}, facts.Dispensable(strict=True))
+    named = cluster_facts.fetch_image_versions(
+        discovery.build_aws_settings(None), {image, "ami-foreign"}, cluster_facts.BestEffortCalls(strict=True)
+    )
     assert named == {image: f"0.8.0 (ZooKeeper 3.9.7, Java 21, {image})", "ami-foreign": "ami-foreign"}

@@ -10,12 +10,12 @@ from typing import Any
 import pytest
 
 from zkboot.aws import operator_mode
-from zkboot.cli import sending
+from zkboot.cli import request_sender
 from zkboot.errors import UnknownFact
 from zkboot.remote import run_command
-from zkboot.remote.facts import Member
-from zkboot.remote.request import Answer, Request
-from zkboot.remote.run_command import NoWay
+from zkboot.remote.cluster_facts import GroupInstance
+from zkboot.remote.request import CommandResult, Request
+from zkboot.remote.run_command import RequestUndeliverable
 from zkboot.settings.keys import Aws, Settings
 
 RUNS = {"Status": "InProgress", "ResponseCode": -1}
@@ -33,10 +33,12 @@ class Ssm(HTTPServer):
     sent: list[str]
     request: bytes  # the last one
 
-    def run(self, level: str = "rescue") -> Answer:
+    def run(self, level: str = "rescue") -> CommandResult:
         settings = Settings("orders", Aws("", region="eu-west-1", endpoint_url=f"http://127.0.0.1:{self.server_port}"))
         with operator_mode.enter_operator_mode():
-            return run_command.run(settings, level, "i-1", Request("a" * 32, 0, 1, ["restore"], caller="arn"), lambda text: None)
+            return run_command.send_request_and_wait(
+                settings, level, "i-1", Request("a" * 32, 0, 1, ["restore"], caller="arn"), lambda text: None
+            )
 
 
 class Handler(BaseHTTPRequestHandler):
@@ -114,19 +116,19 @@ def test_a_released_image_gets_the_request_without_the_caller(ssm: Ssm) -> None:
 
 def test_a_refusal_of_the_only_copy_has_done_nothing(ssm: Ssm) -> None:
     ssm.sends = ["ThrottlingException", "InvalidInstanceId"]
-    with pytest.raises(NoWay, match="30 minutes, or a reboot"):
+    with pytest.raises(RequestUndeliverable, match="30 minutes, or a reboot"):
         ssm.run()
 
 
 def test_only_a_look_goes_to_the_next_member_after_an_unknown_outcome(ssm: Ssm) -> None:
     ssm.state = lambda level: RUNS
-    members = [Member(f"i-{number}", "a", "InService") for number in range(3)]
+    members = [GroupInstance(f"i-{number}", "a", "InService") for number in range(3)]
 
-    def run(member: Member) -> tuple[int, str]:
+    def run(member: GroupInstance) -> tuple[int, str]:
         if member.id == "i-0":
-            raise NoWay("no agent")
-        return (ssm.run("look").code if member.id == "i-1" else 0), ""
+            raise RequestUndeliverable("no agent")
+        return (ssm.run("look").exit_code if member.id == "i-1" else 0), ""
 
-    assert sending._first_that_answers(members, run, True, print)[0].id == "i-2"
+    assert request_sender._try_members_in_order(members, run, True, print)[0].id == "i-2"
     with pytest.raises(UnknownFact):
-        sending._first_that_answers(members, run, False, print)
+        request_sender._try_members_in_order(members, run, False, print)

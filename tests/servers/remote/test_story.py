@@ -14,8 +14,8 @@ from tests.lab.laptop import CLUSTER, LOG_GROUP, Agents, Typed, account, shipped
 from tests.lab.schema import checked
 from tests.lab.settings import NO_AUTO_RESTORE
 from zkboot.aws.session import get_shared_clients
-from zkboot.cli import sending
-from zkboot.remote.request import decoded
+from zkboot.cli import request_sender
+from zkboot.remote.request import decode_request
 
 pytestmark = pytest.mark.slow
 CONFIRM = ("--confirm", CLUSTER)
@@ -120,7 +120,7 @@ def test_a_znode_comes_back_only_as_it_was_confirmed(zk: Group, tmp_path: Path, 
         unconfirmed = zkboot(*back, "--json")
         assert (unconfirmed.code, checked(unconfirmed.out, "difference")[0]["create"]) == (2, [f"{ODD}/limit"])
         with monkeypatch.context() as meanwhile:
-            meanwhile.setattr(sending, "confirm", lambda *_: session.create(f"{ODD}/new"))
+            meanwhile.setattr(request_sender, "confirm_with_cluster_name", lambda *_: session.create(f"{ODD}/new"))
             assert "the effect is no longer the one that you have confirmed" in zkboot(*back).err
         assert session.get_children(ODD) == ["new"]
         done(*back, *CONFIRM)
@@ -139,10 +139,10 @@ def test_a_restore_goes_to_the_transaction_that_was_shown(zk: Group, monkeypatch
     write_and_back_up("/too")
     name = max(one["name"] for one in checked(first, "backup"))
     assert "At least " in (said := done("restore", name, "--dry-run").out) and "the ensemble, and all sessions end" in said
-    monkeypatch.setattr(sending, "confirm", lambda *_: pytest.fail("it asks, and refuses afterwards"))
+    monkeypatch.setattr(request_sender, "confirm_with_cluster_name", lambda *_: pytest.fail("it asks, and refuses afterwards"))
     for command in ("restore", "reseed"):
         assert "add --replace-live" in zkboot(command).err
-    monkeypatch.setattr(sending, "confirm", lambda *_: write_and_back_up("/later"))
+    monkeypatch.setattr(request_sender, "confirm_with_cluster_name", lambda *_: write_and_back_up("/later"))
     done("restore", "--replace-live")
     done("status", "--wait", "--timeout", "5m")
     with client(zk) as session:
@@ -165,14 +165,14 @@ def test_a_halt_ends_the_wait_and_is_answered_once(zk: Group, agents: Agents, mo
     halted = zkboot("status", "--wait", "--timeout", "5m")
     assert halted.code == 4 and "loses no write" in halted.err, "\n".join([halted.err, *(one.last_words() for one in old)])
     assert f"`zkboot restore --cluster {CLUSTER}" in halted.err
-    monkeypatch.setattr(sending, "confirm", lambda *_: zk.region.lose_answer("ssm:SendCommand"))
+    monkeypatch.setattr(request_sender, "confirm_with_cluster_name", lambda *_: zk.region.lose_answer("ssm:SendCommand"))
     assert "No write is lost" in done("restore", *CONFIRM).err and agents.sent[-1] == agents.sent[-2]
     assert re.search("nothing was lost|it kept all", done("status", "--wait", "--timeout", "5m").out)
     instance, document, request = agents.sent[-1]
-    in_time = decoded(request)._replace(expires=decoded(request).expires + 3600)
-    assert agents.deliver(instance, document, in_time.encoded()).code == 0, "the outcome of the first copy"
+    in_time = decode_request(request)._replace(expires=decode_request(request).expires + 3600)
+    assert agents.deliver(instance, document, in_time.encode()).code == 0, "the outcome of the first copy"
     assert (
-        "nothing was done, because generation" in agents.deliver(instance, document, in_time._replace(id="0" * 32).encoded()).err
+        "nothing was done, because generation" in agents.deliver(instance, document, in_time._replace(id="0" * 32).encode()).err
     )
     with client(zk) as session:
         assert session.exists("/kept")

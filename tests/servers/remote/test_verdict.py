@@ -6,12 +6,12 @@ import pytest
 
 from tests.lab.schema import checked
 from tests.lab.situation import DATA, IDENTITY, RECORD
-from zkboot.cli import overview
-from zkboot.cli.hints import Hints
+from zkboot.cli import remote_status_output
+from zkboot.cli.command_hints import HintRewriter
 from zkboot.errors import UnknownFact, UsageError, ZkbootError
 from zkboot.model import GenerationState, Report, ReportedState, RollingRestart
-from zkboot.remote import choice, reasons, verdict, waiting
-from zkboot.remote.facts import Activity, Facts, Member, Refresh
+from zkboot.remote import cluster_health, health_reasons, member_selection, rollout_wait
+from zkboot.remote.cluster_facts import ClusterFacts, GroupInstance, InstanceRefresh, ScalingActivity
 
 FOLLOWS = {"Time": 950, "Quorum": 1, "Znodes": 5, "Decision": "healthy"}
 LEADS = FOLLOWS | {"Voters": 3, "Tolerance": 1}
@@ -19,39 +19,39 @@ ALONE = {"Time": 990, "Quorum": 0, "Decision": "wait"}
 HALTS = ALONE | {"Halted": 1, "Reason": "halted: choose"}
 
 
-def cluster(*metrics: dict[str, Any], **third: Any) -> Facts:
+def cluster(*metrics: dict[str, Any], **third: Any) -> ClusterFacts:
     one, two, three = (
-        Member(f"i-{n}", "a", "InService", metrics=told) for n, told in enumerate(metrics or (LEADS, FOLLOWS, FOLLOWS), 1)
+        GroupInstance(f"i-{n}", "a", "InService", metrics=told) for n, told in enumerate(metrics or (LEADS, FOLLOWS, FOLLOWS), 1)
     )
-    return Facts("orders", 1000, 3, (one, two, three._replace(**third)), RECORD)
+    return ClusterFacts("orders", 1000, 3, (one, two, three._replace(**third)), RECORD)
 
 
-def launching(status: str, time: float, **metrics: Any) -> Facts:
+def launching(status: str, time: float, **metrics: Any) -> ClusterFacts:
     facts = cluster(LEADS, FOLLOWS, ALONE | metrics, lifecycle="Pending:Wait")
-    return facts._replace(activities=(Activity("Launching a new EC2 instance: i-3", status, "the reason", time),))
+    return facts._replace(activities=(ScalingActivity("Launching a new EC2 instance: i-3", status, "the reason", time),))
 
 
-def new(*metrics: dict[str, str], outdated: bool = False) -> Facts:
-    told = tuple(map(reasons.of_metrics, metrics))
+def new(*metrics: dict[str, str], outdated: bool = False) -> ClusterFacts:
+    told = tuple(map(health_reasons.parse_reason_from_metrics, metrics))
     return cluster(LEADS, FOLLOWS, FOLLOWS | {"Quorum": 0}, lifecycle="Pending:Wait", reasons=told, outdated=outdated)
 
 
 WELL, OLD = cluster(), cluster(outdated=True)
-REFRESHING = OLD._replace(refreshes=(Refresh("InProgress", 33, "", 900),))
+REFRESHING = OLD._replace(refreshes=(InstanceRefresh("InProgress", 33, "", 900),))
 WORSE = {"Reason": "any words", "Code": "bad_canary", "Detail": "its tree differs"}
 CRASHES = {"Reason": "any words", "Code": "crash_loop"}
 # Images up to 0.8.0 have no codes.
 OLD_WORSE = {"Reason": "waiting: server 4 is the first, and not as good as the others: its tree differs. It stays out"}
 OLD_CRASHES = {"Reason": "waiting: the server has ended soon after each of its last 5 starts"}
 CROWDED = cluster(LEADS | {"ZoneMajority": 1}, FOLLOWS, FOLLOWS)
-NO_CAPACITY = Activity("Launching a new EC2 instance", "Failed", "no capacity", 900)
+NO_CAPACITY = ScalingActivity("Launching a new EC2 instance", "Failed", "no capacity", 900)
 NAMELESS = LEADS | {"DnsFailure": 181, "DnsError": "denied"}
 # The facts, the health, what a wait is for, and the obstacle.
 CASES = {
     "well": (WELL, "healthy", "", ""),
     "two voters in one zone": (CROWDED, "healthy", "in one zone", ""),
     "the third zone is full": (CROWDED._replace(activities=(NO_CAPACITY,)), "healthy", "in one zone", "no capacity"),
-    "no rebalancing": (CROWDED._replace(rebalances=False), "healthy", "in one zone", "AZRebalance is suspended"),
+    "no rebalancing": (CROWDED._replace(az_rebalance_enabled=False), "healthy", "in one zone", "AZRebalance is suspended"),
     "Route 53 has just failed": (cluster(NAMELESS | {"DnsFailure": 1}, FOLLOWS, FOLLOWS), "healthy", "DNS records", ""),
     "Route 53 stays away": (cluster(NAMELESS, FOLLOWS, FOLLOWS), "healthy", "DNS records", "DNS records: denied"),
     "no fresh metrics": (cluster({}, {}, {}), "unknown", "unknown", ""),
@@ -68,7 +68,12 @@ CASES = {
     "scaled to zero": (WELL._replace(desired=0, members=()), "off", "", ""),
     "scaled up": (WELL._replace(desired=5), "degraded", "2 to launch", ""),
     "scaled down": (WELL._replace(desired=1), "healthy", "2 to terminate", ""),
-    "metrics from before the end": (WELL._replace(activities=(Activity("", "Successful", "", 960),)), "healthy", "confirmed", ""),
+    "metrics from before the end": (
+        WELL._replace(activities=(ScalingActivity("", "Successful", "", 960),)),
+        "healthy",
+        "confirmed",
+        "",
+    ),
     "restoring": (
         WELL._replace(record=RECORD._replace(state=GenerationState.RESTORING)),
         "healthy",
@@ -77,7 +82,12 @@ CASES = {
     ),
     "refreshing": (REFRESHING, "healthy", "refresh at 33 %", ""),
     "no refresh": (OLD, "healthy", "1 to replace", "i-3 will not be replaced: no instance refresh runs"),
-    "a failed refresh": (OLD._replace(refreshes=(Refresh("Failed", 0, "why", 0),)), "healthy", "replace", "is Failed why"),
+    "a failed refresh": (
+        OLD._replace(refreshes=(InstanceRefresh("Failed", 0, "why", 0),)),
+        "healthy",
+        "replace",
+        "is Failed why",
+    ),
     "a bad canary": (new({}, WORSE, WORSE, WORSE), "degraded", "launching", "i-3 is bad, so no member is replaced: its tree"),
     "spoilt comparisons": (new(WORSE, {}, WORSE, WORSE), "degraded", "launching", ""),
     "a server that does not start": (new(CRASHES, {}), "degraded", "launching", "i-3 ends soon after each start"),
@@ -89,26 +99,34 @@ CASES = {
     "refused long ago": (launching("Failed", 100), "degraded", "launching", ""),
     "no S3 yet": (launching("MidLifecycleAction", 900, RecordUnknown=True), "degraded", "launching", ""),
     "no S3": (launching("MidLifecycleAction", 600, RecordUnknown=True), "degraded", "launching", "a way to S3"),
-    "no AWS": (launching("MidLifecycleAction", 0)._replace(mute=("i-3",)), "degraded", "launching", "a way to AWS"),
-    "EC2 is away": (WELL._replace(unknown=("ec2 fails",)), "healthy", "ec2 fails", ""),
+    "no AWS": (
+        launching("MidLifecycleAction", 0)._replace(instances_without_logs=("i-3",)),
+        "degraded",
+        "launching",
+        "a way to AWS",
+    ),
+    "EC2 is away": (WELL._replace(failed_calls=("ec2 fails",)), "healthy", "ec2 fails", ""),
     "restarting": (
         WELL._replace(record=RECORD._replace(restart=RollingRestart(("i-1", "i-9"), "i-2"))),
         "healthy",
         "2 to restart",
         "",
     ),
-    "the leader has just stopped": (WELL._replace(recorded=960), "healthy", "not confirmed", ""),
-    "TLS is on its way": (WELL._replace(tls_steps=2), "healthy", "TLS", ""),
-    "TLS is not there": (WELL._replace(tls_steps=2, tls_holdouts=("i-1",)), "healthy", "TLS", "zookeeper.tls"),
+    "the leader has just stopped": (WELL._replace(record_written_at=960), "healthy", "not confirmed", ""),
+    "TLS is on its way": (WELL._replace(tls_stages_left=2), "healthy", "TLS", ""),
+    "TLS is not there": (WELL._replace(tls_stages_left=2, tls_holdouts=("i-1",)), "healthy", "TLS", "zookeeper.tls"),
 }
 
 
 @pytest.mark.parametrize("case", CASES)
 def test_health_and_end_of_a_wait(case: str) -> None:
     facts, health, awaited, obstacle = CASES[case]
-    assert checked(overview.status_json(facts), "overview")[0]["health"] == health
-    assert overview.status(facts).splitlines()[-1].startswith(f"{health}: ")
-    for wanted, found in ((awaited, verdict.awaited(facts)), (obstacle, list(verdict.obstacles(facts, 800, 920)))):
+    assert checked(remote_status_output.format_status_json(facts), "overview")[0]["health"] == health
+    assert remote_status_output.format_status_text(facts).splitlines()[-1].startswith(f"{health}: ")
+    for wanted, found in (
+        (awaited, cluster_health.list_unmet_wait_conditions(facts)),
+        (obstacle, list(cluster_health.find_rollout_blockers(facts, 800, 920))),
+    ):
         assert wanted in "; ".join(map(str, found)) and bool(wanted) == bool(found)
 
 
@@ -122,37 +140,41 @@ def test_health_and_end_of_a_wait(case: str) -> None:
     ],
 )
 def test_a_failed_launch_has_its_own_cure(status: str, message: str, cure: str) -> None:
-    (obstacle,) = verdict.obstacles(WELL._replace(desired=5, activities=(Activity("Launching", status, message, 990),)))
+    (obstacle,) = cluster_health.find_rollout_blockers(
+        WELL._replace(desired=5, activities=(ScalingActivity("Launching", status, message, 990),))
+    )
     assert cure in obstacle.next_step
 
 
 def test_the_tolerance_counts_a_failure_that_the_leader_has_not_reported_yet() -> None:
-    assert overview.status(cluster(LEADS, FOLLOWS, ALONE)).endswith("2 of 3 instances are known to serve; 0 more may fail")
+    assert remote_status_output.format_status_text(cluster(LEADS, FOLLOWS, ALONE)).endswith(
+        "2 of 3 instances are known to serve; 0 more may fail"
+    )
 
 
 def test_a_wait_outlasts_a_late_change_a_single_failure_and_an_outage(monkeypatch: pytest.MonkeyPatch) -> None:
     looks = [WELL, launching("Failed", 990), REFRESHING, None, WELL, WELL]
 
-    def look() -> Facts:
+    def look() -> ClusterFacts:
         if facts := looks.pop(0):
             return facts
         raise UnknownFact("no answer")
 
-    monkeypatch.setattr(waiting, "AGAIN", 0)
-    assert waiting.wait(look, print, 3600) == WELL and looks == []
+    monkeypatch.setattr(rollout_wait, "POLL_INTERVAL_SECONDS", 0)
+    assert rollout_wait.wait_until_settled(look, print, 3600) == WELL and looks == []
     with pytest.raises(UnknownFact, match=r"is not done after .* refresh at 33 %"):
-        waiting.wait(lambda: REFRESHING, print, 0)
+        rollout_wait.wait_until_settled(lambda: REFRESHING, print, 0)
 
 
 def test_a_wait_gives_up_only_after_minutes_of_refused_launches(monkeypatch: pytest.MonkeyPatch) -> None:
-    def refused(minutes: int) -> Facts:
+    def refused(minutes: int) -> ClusterFacts:
         failures = [launching("Failed", 990 + 60 * minute).activities[0] for minute in range(minutes, -1, -1)]
         return launching("Failed", 0)._replace(now=1000 + 60 * minutes, activities=tuple(failures))
 
-    monkeypatch.setattr(waiting, "AGAIN", 0)
-    assert waiting.wait(iter([*map(refused, range(4)), WELL, WELL]).__next__, print, 3600) == WELL
+    monkeypatch.setattr(rollout_wait, "POLL_INTERVAL_SECONDS", 0)
+    assert rollout_wait.wait_until_settled(iter([*map(refused, range(4)), WELL, WELL]).__next__, print, 3600) == WELL
     with pytest.raises(ZkbootError, match="AWS refuses to launch an instance: the reason"):
-        waiting.wait(map(refused, range(8)).__next__, print, 3600)
+        rollout_wait.wait_until_settled(map(refused, range(8)).__next__, print, 3600)
 
 
 CHOICES = ["`zkboot reseed` on i-2 continues (a; b)", "`zkboot adopt` here adopts"]
@@ -161,22 +183,24 @@ CHOICES = ["`zkboot reseed` on i-2 continues (a; b)", "`zkboot adopt` here adopt
 @pytest.mark.parametrize("more", [{"Code": "", "Choices": CHOICES}, {}], ids=["", "an old image"])
 def test_a_halt_is_a_list_of_commands_for_this_machine(more: dict[str, Any]) -> None:
     reason = f"halted: {'one of:' if more else 'an operator must choose:'} {'; '.join(CHOICES)}"
-    shown = overview.status(cluster({}, ALONE, HALTS | {"Reason": reason} | more), Hints("orders"))
+    shown = remote_status_output.format_status_text(cluster({}, ALONE, HALTS | {"Reason": reason} | more), HintRewriter("orders"))
     assert "\n  - `zkboot reseed --cluster orders --instance i-2` on i-2 continues (a; b)\n" in shown
     assert "\n  - `zkboot adopt --cluster orders --instance i-3` here" in shown
 
 
 def test_work_goes_to_a_living_follower_and_a_reseed_to_the_newest_data() -> None:
-    assert [one.id for one in choice.suitable(cluster(LEADS, {}, FOLLOWS))] == ["i-3", "i-1", "i-2"]
-    assert choice.suitable(cluster({}, {}, {}, state="running"))[0].id == "i-3", "EC2 tells only of its zone"
+    assert [one.id for one in member_selection.rank_members_for_command(cluster(LEADS, {}, FOLLOWS))] == ["i-3", "i-1", "i-2"]
+    assert member_selection.rank_members_for_command(cluster({}, {}, {}, state="running"))[0].id == "i-3", (
+        "EC2 tells only of its zone"
+    )
     zxids = {"i-1": 5, "i-2": 7, "i-3": 6, "i-terminated": 9}
     reports = {i: Report(i, "", ReportedState.DATA, IDENTITY, 1, 1, DATA._replace(zxid=zxid), ()) for i, zxid in zxids.items()}
-    assert choice.with_newest_data(cluster(HALTS, HALTS, HALTS), reports) == "i-2"
+    assert member_selection.find_instance_with_newest_data(cluster(HALTS, HALTS, HALTS), reports) == "i-2"
     with pytest.raises(UsageError, match="--instance"):
-        choice.with_newest_data(WELL, reports)
+        member_selection.find_instance_with_newest_data(WELL, reports)
     fresh = {i: report._replace(modified=990) for i, report in reports.items()}
-    assert choice.with_newest_data(cluster({}, {}, {}), fresh) == "i-2", "it needs no metrics"
+    assert member_selection.find_instance_with_newest_data(cluster({}, {}, {}), fresh) == "i-2", "it needs no metrics"
     with pytest.raises(UsageError, match="`zkboot restore` continues"):
-        choice.with_newest_data(cluster(HALTS, HALTS, HALTS), {})
+        member_selection.find_instance_with_newest_data(cluster(HALTS, HALTS, HALTS), {})
     with pytest.raises(UsageError, match="choose one of: i-1, i-2, i-3"):
-        choice.named(WELL, "i-")
+        member_selection.find_member_by_id_prefix(WELL, "i-")

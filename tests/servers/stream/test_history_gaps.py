@@ -10,7 +10,7 @@ from tests.lab.stream import STREAMS, Bucket, back_up, records, repository, ship
 from tests.servers.backup.ensemble import client
 from zkboot.__main__ import main
 from zkboot.backup.manifest import Manifest
-from zkboot.cli import past
+from zkboot.cli import history_output
 from zkboot.errors import EXIT_DONE, EXIT_FAILED, EXIT_WAITING
 from zkboot.restore import history_reader, restore_point_parser
 from zkboot.stream import point_in_time
@@ -77,7 +77,7 @@ def test_a_backup_that_is_ahead_of_the_stream_hides_no_older_change(story: Past)
 
 def test_what_may_have_existed_in_a_gap_is_not_denied(story: Past) -> None:
     told = story.read("/middle", [(story.first.last, story.zxids["early"])])
-    text = past.format_history(told, below=False)
+    text = history_output.format_history(told, below=False)
     assert not told.events and not told.is_complete and "did not exist" not in text
     assert f"lacks the transactions after 0x{story.zxids['early']:x}, up to 0x{story.second.last:x}" in text
 
@@ -101,14 +101,14 @@ def test_the_stream_behind_each_gap_is_read(story: Past) -> None:
 
 def test_without_a_gap_a_znode_that_never_was_did_not_exist(story: Past) -> None:
     told = story.read("/never", [(story.first.last, story.zxids["last"])])
-    assert told.is_complete and f"/never did not exist from backup {story.first.name} on" in past.format_history(
+    assert told.is_complete and f"/never did not exist from backup {story.first.name} on" in history_output.format_history(
         told, below=False
     )
 
 
 def test_backups_that_have_outlived_their_stream_are_named_and_read_on_request(story: Past) -> None:
     streamed = [(story.second.last, story.zxids["last"])]
-    assert "Older backups (1) were not read" in past.format_history(story.read("/doomed", streamed), below=False)
+    assert "Older backups (1) were not read" in history_output.format_history(story.read("/doomed", streamed), below=False)
     asked = story.read("/doomed", streamed, restore_point_parser.parse_restore_point(hex(story.first.last + 1)))
     assert asked.deleted_in_gaps == ("/doomed",) and not asked.is_complete
 
@@ -116,7 +116,7 @@ def test_backups_that_have_outlived_their_stream_are_named_and_read_on_request(s
 def test_the_exit_code_tells_unknown_from_absent(
     story: Past, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr("zkboot.cli.bucket._past", lambda options: (None, repository(story.bucket), IDENTITY.cluster_id))
+    monkeypatch.setattr("zkboot.cli.restore_command._past", lambda options: (None, repository(story.bucket), IDENTITY.cluster_id))
     show = ["show", "/middle", "--before", hex(story.zxids["middle"] - 1)]
     story.read("/", [(story.first.last, story.zxids["last"])])
     assert (main(["history", "/never"]), main(show)) == (EXIT_FAILED, EXIT_DONE)

@@ -17,7 +17,7 @@ from tests.servers.stream.life import ROOT, Life
 from zkboot import files
 from zkboot.backup import catalogue
 from zkboot.backup.manifest import Manifest
-from zkboot.cli import past
+from zkboot.cli import history_output
 from zkboot.errors import Halted, UsageError
 from zkboot.migrate import gap_detection, import_files
 from zkboot.restore import datadir_export, file_writer, history_reader, past_znodes, restore_point_parser, seed_files, tree_usage
@@ -149,7 +149,7 @@ def test_the_changes_of_one_transaction_keep_their_order(kept: Kept) -> None:
 
 @pytest.mark.parametrize("below", [False, True])
 def test_the_hint_after_a_recursive_delete_leads_to_the_whole_subtree(kept: Kept, below: bool) -> None:
-    hint = past.format_history(
+    hint = history_output.format_history(
         history_reader.read_znode_history(repository(kept.bucket), IDENTITY.cluster_id, "/tree", below), below
     ).splitlines()[-1]
     found = search.find_restore_chain(

@@ -8,7 +8,7 @@ import pytest
 from tests.servers.tls.node import DAY, NOW, Machine, Ssm
 from zkboot import files
 from zkboot.model import TlsStage
-from zkboot.operator.renewal import KNOWN, next_step
+from zkboot.operator.ca_rotation import SECONDS_UNTIL_CA_IS_TRUSTED, plan_next_rotation_step
 from zkboot.tls import ca_parameters
 from zkboot.tls.ca_parameters import ClusterCas
 
@@ -79,8 +79,8 @@ def test_a_new_authority_is_never_used_before_it_is_trusted(tmp_path: Path) -> N
 def test_a_renewal_that_has_written_only_the_authorities_goes_on() -> None:
     """All CAs are lost, and the command is stopped before it writes the file for clients. Typed again, it writes it."""
     old = ca_parameters.issue_client_bundle(ca_parameters.create_cluster_cas("orders", NOW), NOW)
-    text = next_step("orders", None, old, NOW).authorities
+    text = plan_next_rotation_step("orders", None, old, NOW).authorities
     assert text is not None
     known = ca_parameters.parse_cas(text, "orders", "ca")
-    step = next_step("orders", known, old, NOW + KNOWN)
+    step = plan_next_rotation_step("orders", known, old, NOW + SECONDS_UNTIL_CA_IS_TRUSTED)
     assert step.authorities is None and step.client is not None and known.cas[1].certificate_pem in step.client

@@ -16,7 +16,7 @@ from tests.servers.tls.node import Machine, Ssm
 from zkboot.aws.s3_store import S3Store
 from zkboot.errors import AccessDenied, UnknownFact, UsageError
 from zkboot.model import TlsStage
-from zkboot.operator import clients as operator
+from zkboot.operator import client_certificates as operator
 from zkboot.settings.keys import Aws, Settings
 from zkboot.tls import client_ledger, client_trust
 
@@ -46,12 +46,12 @@ class Cluster:
         return member
 
     def issue(self, name: str) -> str:
-        operator.issue(self.store, self.settings, name)
+        operator.issue_certificate(self.store, self.settings, name)
         return str(self.store.get_secret(client_trust.build_client_parameter_name(self.name, name)))
 
     def revoke(self, name: str) -> None:
-        operator.expect_known(self.store, self.name, name)
-        operator.revoke(self.store, self.settings, name)
+        operator.require_certificate_exists(self.store, self.name, name)
+        operator.revoke_certificate(self.store, self.settings, name)
 
     def lose_list(self) -> None:
         self.store.delete(client_trust.build_trust_list_key(self.name))
@@ -88,7 +88,7 @@ def zk(region: Account, tmp_path: Path) -> Cluster:
 def test_a_member_logs_the_names_and_writes_a_lost_list_again(zk: Cluster) -> None:
     assert zk.first.tls.prepare_for_stage(None) == "; client certificates revoked: shared; client certificates accepted: kafka"
     zk.lose_list()
-    assert [client.name for client in operator.listed(zk.store, zk.name)] == ["kafka"]
+    assert [client.name for client in operator.list_certificates(zk.store, zk.name)] == ["kafka"]
     assert zk.first.tls.prepare_for_stage(None) == f"; WARNING: control/{zk.name}/clients.json was missing, and is written again"
     assert trusted(zk.first) == ONLY_KAFKA and zk.in_bucket() == (["kafka"], False)
     assert zk.first.tls.prepare_for_stage(None) == ""
@@ -173,7 +173,7 @@ def test_without_list_and_ledger_nothing_changes(zk: Cluster, monkeypatch: pytes
     zk.lose_list()
     monkeypatch.setattr(client_ledger, "read_ledger", denied)
     assert "stays in use" in zk.first.tls.prepare_for_stage(None) and trusted(zk.first) == ONLY_KAFKA
-    for needs_it in (zk.new_member, lambda: operator.listed(zk.store, zk.name), lambda: zk.issue("solr")):
+    for needs_it in (zk.new_member, lambda: operator.list_certificates(zk.store, zk.name), lambda: zk.issue("solr")):
         with pytest.raises(UnknownFact, match="AccessDenied"):
             needs_it()
 
@@ -181,7 +181,7 @@ def test_without_list_and_ledger_nothing_changes(zk: Cluster, monkeypatch: pytes
 def test_the_policies_are_enough(region: Account, tmp_path: Path) -> None:
     zk = Cluster(region, tmp_path, "orders")
     with region.signed_in("viewer"):
-        assert [client.name for client in operator.listed(S3Store(zk.settings), zk.name)] == ["shared"]
+        assert [client.name for client in operator.list_certificates(S3Store(zk.settings), zk.name)] == ["shared"]
     with region.signed_in("rescuer"):
         zk.store = S3Store(zk.settings)
         zk.issue("kafka")

@@ -6,7 +6,7 @@ import pytest
 
 from zkboot.cli import parser
 from zkboot.errors import EXIT_USAGE
-from zkboot.operator.renewal import next_step
+from zkboot.operator.ca_rotation import plan_next_rotation_step
 from zkboot.tls import ca_parameters
 from zkboot.tls.ca_parameters import CLIENT_CA_PURPOSE, MEMBER_CA_PURPOSE, ClusterCas
 
@@ -19,8 +19,8 @@ def test_members_come_first_then_the_clients_then_nothing_until_the_old_ones_are
     client = ca_parameters.issue_client_bundle(known, NOW)
     said = []
     for at in (NOW + DAY, NOW + DAY + HOUR / 2, NOW + DAY + 2 * HOUR, NOW + 3 * DAY, NOW + 70 * DAY):
-        step = next_step("orders", known, client, at)
-        said.append((step.authorities is not None, step.client is not None, step.said.partition(":")[0]))
+        step = plan_next_rotation_step("orders", known, client, at)
+        said.append((step.authorities is not None, step.client is not None, step.message.partition(":")[0]))
         known = ca_parameters.parse_cas(step.authorities, "orders", "ca") if step.authorities else known
         client = step.client or client
     assert said == [
@@ -48,8 +48,8 @@ def test_what_a_client_shows_is_trusted_at_each_moment() -> None:
 
 
 def test_lost_authorities_are_made_anew() -> None:
-    step = next_step("orders", None, None, NOW)
-    assert step.authorities and step.client and step.said.startswith("the cluster's CAs are new. Members use them")
+    step = plan_next_rotation_step("orders", None, None, NOW)
+    assert step.authorities and step.client and step.message.startswith("the cluster's CAs are new. Members use them")
 
 
 def test_a_mistyped_cluster_gets_no_authorities(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
@@ -57,6 +57,6 @@ def test_a_mistyped_cluster_gets_no_authorities(monkeypatch: pytest.MonkeyPatch,
     ssm.exceptions.ParameterNotFound = LookupError
     ssm.get_parameter.side_effect = LookupError
     monkeypatch.setattr("zkboot.aws.session.ClientCache.get_client", lambda self, service: ssm)
-    assert parser.run(["authority", "renew", "--cluster", "ordres", "--region", "eu-west-1"]) == EXIT_USAGE
+    assert parser.run_command_line(["authority", "renew", "--cluster", "ordres", "--region", "eu-west-1"]) == EXIT_USAGE
     assert "no cluster ordres has started in this region" in capsys.readouterr().err
     ssm.put_parameter.assert_not_called()

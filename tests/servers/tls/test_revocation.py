@@ -23,7 +23,7 @@ from tests.lab.settings import PATIENT, merged
 from tests.lab.story import LONG, have_it_look, record
 from tests.lab.tls import CONFIRM, ELECTION_PORT, authorities, done, password, presents
 from tests.servers.tls.clients import fetched, gets_in, passage
-from zkboot.remote import waiting
+from zkboot.remote import rollout_wait
 from zkboot.tls.ca_parameters import MEMBER_CA_PURPOSE
 
 WAIT = ("status", "--wait", "--timeout", "5m")
@@ -137,8 +137,8 @@ def test_a_password_is_changed_and_a_removed_user_is_out_or_the_restart_fails(mo
 def wait_briefly() -> Typed:
     """Type `status --wait` with a timeout of a few looks, which is shorter than the command line allows."""
     with pytest.MonkeyPatch.context() as patch:
-        wait = waiting.wait
-        patch.setattr(waiting, "wait", lambda look, tell, timeout: wait(look, tell, 2))
+        wait = rollout_wait.wait_until_settled
+        patch.setattr(rollout_wait, "wait_until_settled", lambda look, tell, timeout: wait(look, tell, 2))
         return zkboot(*WAIT)
 
 

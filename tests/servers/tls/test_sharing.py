@@ -16,7 +16,7 @@ from tests.lab.settings import PATIENT, merged
 from tests.lab.story import LONG
 from tests.lab.tls import done, password
 from tests.servers.tls.clients import fetched, gets_in, in_java, passage
-from zkboot.cli.log_search import ASIDE
+from zkboot.cli.log_search import ROUTINE_SERVER_LINE_PATTERN
 from zkboot.zookeeper.config.zoo_cfg import compute_super_digest
 
 SETTINGS = {"zookeeper": {"tls": "required", "extra": {"audit.enable": True, "enforceQuota": True}}}
@@ -91,5 +91,5 @@ def test_an_application_keeps_to_its_root_and_history_leads_to_it(monkeypatch: p
     assert session and "/zkboot/none" not in log and "Authenticated Id" not in log
     lines = [line for line in log.splitlines() if f"session={session[1]}" in line]
     assert len(lines) == 4 and all(
-        ASIDE.match(line) and re.search(r"user=.*CN=billing,O=orders.*\tip=127\.", line) for line in lines
+        ROUTINE_SERVER_LINE_PATTERN.match(line) and re.search(r"user=.*CN=billing,O=orders.*\tip=127\.", line) for line in lines
     )

@@ -14,8 +14,8 @@ from tests.lab.schema import CLOSED, SCHEMA, checked
 from tests.lab.situation import CONFIGURATION, DATA, FIGURES, IDENTITY, RECORD, SERVING, TURN
 from zkboot.__main__ import main
 from zkboot.aws.cloudwatch_logs import StoredLogEvent
-from zkboot.cli import log_search, output
-from zkboot.cli.status import Next, Status, Stream
+from zkboot.cli import log_search, node_status_output
+from zkboot.cli.node_status import Status, StreamStatus, UpcomingTasks
 from zkboot.loop.pause import Pause
 from zkboot.migrate import former_server
 from zkboot.model import (
@@ -50,8 +50,8 @@ def with_every_part() -> Status:
         condition_ages={"no quorum": ConditionAge(3.0, 997.0)},
         comparison=CanaryComparison("3.9.7", "3.9.6", 0, 0),
     )
-    tls, due = TlsStatus({1: 3}, "on", 29.0), Next(60.0, Unknown("no answer"), 0.0)
-    return Status(TURN._replace(observation=seen), FIGURES, tls, due, Stream(4.0, ""), Pause(2000.0, 1000.0, "i-1"))
+    tls, due = TlsStatus({1: 3}, "on", 29.0), UpcomingTasks(60.0, Unknown("no answer"), 0.0)
+    return Status(TURN._replace(observation=seen), FIGURES, tls, due, StreamStatus(4.0, ""), Pause(2000.0, 1000.0, "i-1"))
 
 
 def leaves(value: Any, path: str = "") -> Iterator[tuple[str, Any]]:
@@ -63,13 +63,15 @@ def leaves(value: Any, path: str = "") -> Iterator[tuple[str, Any]]:
 
 
 def test_the_status_has_each_key_and_value_that_0_7_0_printed_for_the_same_facts() -> None:
-    (now,) = checked(output.status_json(with_every_part()), "status", CLOSED)
+    (now,) = checked(node_status_output.format_status_json(with_every_part()), "status", CLOSED)
     assert set(leaves(json.loads((HERE / "status-0.7.0.json").read_text()))) - set(leaves(now)) == set()
 
 
 def test_the_plan_is_the_decision_of_the_status() -> None:
-    assert checked(output.plan_json(TURN), "decision", CLOSED) == [json.loads(output.status_json(Status(TURN)))["decision"]]
-    assert checked(output.why_json(TURN), "why", CLOSED)[0]
+    assert checked(node_status_output.format_plan_json(TURN), "decision", CLOSED) == [
+        json.loads(node_status_output.format_status_json(Status(TURN)))["decision"]
+    ]
+    assert checked(node_status_output.format_unmatched_rows_json(TURN), "why", CLOSED)[0]
 
 
 @pytest.mark.parametrize(
@@ -79,7 +81,7 @@ def test_the_plan_is_the_decision_of_the_status() -> None:
 def test_the_tolerance_tells_of_a_voter_that_is_down(quorum: Any, tolerance: int | None) -> None:
     unknown = dict.fromkeys(("record", "reports", "group", "witnesses", "backup", "terminating"), Unknown("no answer"))
     turn = TURN._replace(observation=SERVING._replace(quorum=quorum, **unknown))
-    (told,) = checked(output.status_json(Status(turn)), "status", CLOSED)
+    (told,) = checked(node_status_output.format_status_json(Status(turn)), "status", CLOSED)
     assert (told["tolerance"], told["observation"]["group"]) == (tolerance, {"unknown": "no answer"})
 
 
@@ -93,7 +95,7 @@ def test_commands_that_need_no_ensemble(command: str, kind: str, tmp_path: Path,
 
 
 def test_a_log_message() -> None:
-    assert checked(log_search.as_json(StoredLogEvent("1", "i-1/zookeeper", 0, "two\nlines")), "log", CLOSED)
+    assert checked(log_search.format_event_json(StoredLogEvent("1", "i-1/zookeeper", 0, "two\nlines")), "log", CLOSED)
 
 
 def test_the_page_names_each_kind_of_line_with_keys_that_it_has() -> None:

@@ -51,7 +51,7 @@ def public() -> dict[str, Any]:
 
 def commands() -> Iterator[tuple[str, list[str]]]:
     """Each command with its options."""
-    subparsers = next(a for a in parser._parser()._actions if isinstance(a, argparse._SubParsersAction))
+    subparsers = next(a for a in parser._build_parser()._actions if isinstance(a, argparse._SubParsersAction))
     for name, command in subparsers.choices.items():
         yield name, sorted(option for action in command._actions for option in action.option_strings or [action.dest])
 

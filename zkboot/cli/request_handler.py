@@ -15,28 +15,36 @@ from contextlib import redirect_stdout
 from functools import partial
 
 from zkboot.aws.s3_store import S3Store
-from zkboot.cli.command import Command, Document
-from zkboot.cli.shared import error_line, settings_of
+from zkboot.cli.command import Command, SsmDocument
+from zkboot.cli.command_support import format_error_line, load_command_settings
 from zkboot.errors import EXIT_DONE, UsageError, ZkbootError
 from zkboot.loop import cycle_log
 from zkboot.monitoring import metrics_collector
 from zkboot.monitoring.logs.journal import INFO_PRIORITY
 from zkboot.record import store as records
-from zkboot.remote.request import AGAIN, QUESTION, Answer, Question, Request, decoded, once
+from zkboot.remote.request import (
+    QUESTION_PREFIX,
+    RETRY_ADVICE,
+    CommandResult,
+    ConfirmationQuestion,
+    Request,
+    decode_request,
+    execute_at_most_once,
+)
 from zkboot.settings.keys import Settings
 from zkboot.text import escape_unprintable
 
-LONGEST = 23_000  # bytes of output; Run Command drops what follows the first 24,000
+MAX_OUTPUT_BYTES = 23_000  # bytes of output; Run Command drops what follows the first 24,000
 
 
-class Asks(BaseException):
+class ConfirmationNeeded(BaseException):
     """The command has reached its confirmation prompt and ends there. The exception's argument is the question to send back."""
 
 
-class Operator(io.StringIO):
+class RemoteOperatorSession(io.StringIO):
     """The operator on another machine, as a command sees them: an output buffer, and the plan that they have confirmed."""
 
-    def __init__(self, request: Request, settings: Settings, document: Document) -> None:
+    def __init__(self, request: Request, settings: Settings, document: SsmDocument) -> None:
         super().__init__()
         self._request = request
         self._settings = settings
@@ -55,8 +63,8 @@ class Operator(io.StringIO):
 
         Run Command shows the output only at the end. The log group gets the output at once, and keeps it.
         """
-        if self._document is not Document.LOOK:
-            self._to_log_group(text)
+        if self._document is not SsmDocument.LOOK:
+            self._write_to_log_group(text)
 
     def log_request(self) -> None:
         """Log the request with the sender's own claim of who it is, and with the id of the SSM command.
@@ -65,20 +73,20 @@ class Operator(io.StringIO):
         """
         command = f"SSM command {os.environ.get('SSM_COMMAND_ID') or 'unknown'}"
         caller = f"the sender says it is {self._request.caller}" if self._request.caller else "the sender gives no name"
-        self._to_log_group(f"{self._request.heading} ({escape_unprintable(f'{caller}; {command}')})")
+        self._write_to_log_group(f"{self._request.log_heading} ({escape_unprintable(f'{caller}; {command}')})")
 
-    def _to_log_group(self, text: str) -> None:
+    def _write_to_log_group(self, text: str) -> None:
         if self._settings.aws.log_group:
             for line in filter(None, text.splitlines()):
                 metrics_collector.send_to_journal(escape_unprintable(line), "zkboot", INFO_PRIORITY)
 
-    def confirm(self, effect: str, plan: str, last: int | None) -> None:
+    def confirm(self, effect: str, plan: str, last_zxid: int | None) -> None:
         """Raise `ConfirmationNeeded` in the first run. In the second run, require the plan that the operator has confirmed."""
         digest = hashlib.sha256(plan.encode()).hexdigest()
         if not self._request.plan:
-            raise Asks(Question(effect, digest, "" if last is None else hex(last + 1)))
+            raise ConfirmationNeeded(ConfirmationQuestion(effect, digest, "" if last_zxid is None else hex(last_zxid + 1)))
         if digest != self._request.plan:
-            raise ZkbootError("nothing was done, because the effect is no longer the one that you have confirmed", AGAIN)
+            raise ZkbootError("nothing was done, because the effect is no longer the one that you have confirmed", RETRY_ADVICE)
         self.expect_same_generation()
         self.truncate(self.seek(0))  # the operator has read all this before the question
 
@@ -91,64 +99,70 @@ class Operator(io.StringIO):
             )
 
 
-def answer(given: Namespace, parse: Callable[[list[str]], Namespace]) -> int:
-    request = decoded(given.request)
-    settings = settings_of(given)
-    document = Document(given.document)
+def handle_request(answer_options: Namespace, parse: Callable[[list[str]], Namespace]) -> int:
+    request = decode_request(answer_options.request)
+    settings = load_command_settings(answer_options)
+    document = SsmDocument(answer_options.document)
     options = parse(request.argv)
     definition: Command = options.definition
-    way = definition.on_member
-    if way is None or way.document is not document:
+    member_execution = definition.on_member
+    if member_execution is None or member_execution.document is not document:
         raise UsageError(f"the document {document} does not run `zkboot {options.command}`")
-    way.expect_allowed(request.argv)
-    options.config = given.config
-    options.set = given.set
-    options.operator = Operator(request, settings, document)
+    member_execution.require_allowed_flags(request.argv)
+    options.config = answer_options.config
+    options.set = answer_options.set
+    options.operator = RemoteOperatorSession(request, settings, document)
     if request.before and getattr(options, "before", None):
         options.before = request.before
     elif request.before:  # unlike --before, `end` includes the log tails that members uploaded at shutdown
         options.end = request.before
-    carry_out = partial(_carry_out, options)
+    execute = partial(_execute_command, options)
     try:
-        told = carry_out() if document is Document.LOOK else once(request, settings.node.run_dir, time.time(), carry_out)
+        answer = (
+            execute()
+            if document is SsmDocument.LOOK
+            else execute_at_most_once(request, settings.node.run_dir, time.time(), execute)
+        )
     except ZkbootError as error:
-        told = _failed(options, error)
-    sys.stdout.write(told.output)
-    sys.stderr.write(told.errors)
-    return told.code
+        answer = _answer_with_error(options, error)
+    sys.stdout.write(answer.output)
+    sys.stderr.write(answer.errors)
+    return answer.exit_code
 
 
-def _carry_out(options: Namespace) -> Answer:
-    operator: Operator = options.operator
+def _execute_command(options: Namespace) -> CommandResult:
+    operator: RemoteOperatorSession = options.operator
     operator.log_request()
     try:
         with redirect_stdout(operator):
-            code = int(options.definition(options))
-    except Asks as asks:
-        return Answer(EXIT_DONE, _output(options), f"{QUESTION}{json.dumps(asks.args[0]._asdict())}\n")
+            exit_code = int(options.definition(options))
+    except ConfirmationNeeded as confirmation:
+        return CommandResult(
+            EXIT_DONE, _captured_output(options), f"{QUESTION_PREFIX}{json.dumps(confirmation.args[0]._asdict())}\n"
+        )
     except ZkbootError as error:
-        return _failed(options, error)
+        return _answer_with_error(options, error)
     except BaseException:  # a signal or a bug: the operator still needs what was done until then
-        sys.stdout.write(_output(options))
+        sys.stdout.write(_captured_output(options))
         raise
-    return Answer(code, _output(options), "")
+    return CommandResult(exit_code, _captured_output(options), "")
 
 
-def _failed(options: Namespace, error: ZkbootError) -> Answer:
-    options.operator.log(error_line(error, as_json=False))
-    return Answer(error.exit_code, _output(options), f"{error_line(error, options.json)}\n")
+def _answer_with_error(options: Namespace, error: ZkbootError) -> CommandResult:
+    options.operator.log(format_error_line(error, as_json=False))
+    return CommandResult(error.exit_code, _captured_output(options), f"{format_error_line(error, options.json)}\n")
 
 
-def _output(options: Namespace) -> str:
-    return shortened(options.operator.getvalue(), options.json)
+def _captured_output(options: Namespace) -> str:
+    return truncate_output(options.operator.getvalue(), options.json)
 
 
-def shortened(output: str, as_json: bool) -> str:
+def truncate_output(output: str, as_json: bool) -> str:
     """Keep only the first and the last lines if Run Command would cut the output off. The last lines have the result."""
-    whole = output.encode(errors="replace")
-    if len(whole) <= LONGEST:
+    encoded = output.encode(errors="replace")
+    if len(encoded) <= MAX_OUTPUT_BYTES:
         return output
-    first = whole[: whole.rfind(b"\n", 0, LONGEST // 2) + 1]
-    last = whole[-LONGEST // 2 :].partition(b"\n")[2]
+    first = encoded[: encoded.rfind(b"\n", 0, MAX_OUTPUT_BYTES // 2) + 1]
+    last = encoded[-MAX_OUTPUT_BYTES // 2 :].partition(b"\n")[2]
     note = "lines are left out here, because Run Command carries only 24,000 characters"
     return f"{first.decode()}{(cycle_log.format_json_line if as_json else cycle_log.format_text_line)(time.time(), note, {})}\n{last.decode()}"

@@ -3,22 +3,29 @@
 from argparse import Namespace
 from typing import TYPE_CHECKING
 
-from zkboot.cli.backup_options import AS_OF, BEFORE, FROM, LATEST, NAME, OF
-from zkboot.cli.command import Document, Group, OnMember, command, one_of, option
-from zkboot.cli.first_backup import with_first_backup
-from zkboot.cli.places import meant, open_cluster_backups, opened
-from zkboot.cli.repair import NEW_GENERATION, new_generation
-from zkboot.cli.shared import (
-    advice_on_damage,
-    buckets_of,
-    confirm,
-    nothing_done,
-    print_as,
-    settings_of,
-    show_progress,
-    speaker,
-    world,
+from zkboot.cli.backup_options import (
+    AS_OF_OPTION,
+    BACKUP_NAME_ARGUMENT,
+    BEFORE_OPTION,
+    FROM_OPTION,
+    LATEST_OPTION,
+    OF_OPTION,
 )
+from zkboot.cli.backup_selection import open_cluster_backups, open_selected_repository, source_cluster_id
+from zkboot.cli.command import HelpGroup, MemberExecution, SsmDocument, command, mutually_exclusive, option
+from zkboot.cli.command_support import (
+    add_advice_to_damage_errors,
+    build_world,
+    confirm_with_cluster_name,
+    enable_progress_bar,
+    load_command_settings,
+    make_logger,
+    open_backup_buckets,
+    print_text_or_json,
+    report_nothing_done_on_signal,
+)
+from zkboot.cli.first_backup import start_generation_and_back_up
+from zkboot.cli.repair_commands import NEW_GENERATION_OPTIONS, run_new_generation_command
 from zkboot.errors import EXIT_DONE, UsageError
 from zkboot.restore import execution, plans, restore_point_parser
 from zkboot.settings.keys import Settings
@@ -29,13 +36,13 @@ if TYPE_CHECKING:
 
 
 @command(
-    Group.BACKUPS,
+    HelpGroup.BACKUPS,
     "zkboot restore --before 2026-11-22T10:47:00Z",
-    one_of(NAME, LATEST, BEFORE),
+    mutually_exclusive(BACKUP_NAME_ARGUMENT, LATEST_OPTION, BEFORE_OPTION),
     option("--adopt-cluster-id", "allow the backup of another cluster; --from allows that too"),
-    FROM,
-    AS_OF,
-    OF,
+    FROM_OPTION,
+    AS_OF_OPTION,
+    OF_OPTION,
     option("--planned-move", "that cluster was scaled to zero and has not been started since: keep its sessions"),
     option("--clients-stay-here", "mark the other cluster as moved, even if it still runs; alone, this restores nothing"),
     option("--path PATH", "bring only this znode back, and everything below it, while the ensemble serves"),
@@ -43,12 +50,12 @@ if TYPE_CHECKING:
     option("--reuse-numbers", "with --path: do not let parents count on; quicker, but sequence numbers are given out again"),
     option("--dry-run", "show the effect; change nothing"),
     option("--to FOLDER", "write that moment into a new folder, as the dataDir of a local server; the cluster stays as it is"),
-    *NEW_GENERATION,
-    on_member=OnMember(
-        Document.RESCUE,
+    *NEW_GENERATION_OPTIONS,
+    on_member=MemberExecution(
+        SsmDocument.RESCUE,
         "--latest --before --adopt-cluster-id --from --as-of --of --path --delete-newer --reuse-numbers --dry-run --confirm"
         " --planned-move --clients-stay-here --replace-live --abort",
-        when=lambda options: options.to is None,
+        applies_to=lambda options: options.to is None,
     ),
 )
 def restore(options: Namespace) -> int:
@@ -70,7 +77,7 @@ def restore(options: Namespace) -> int:
     differences into the ensemble. If a client changes one of these znodes meanwhile, the command stops. Up to 1 MB is
     written in one transaction; of a larger subtree, the earlier parts stay written.
     """
-    from zkboot.cli import moves, question
+    from zkboot.cli import cluster_move, recovery_prompt
     from zkboot.restore import planning
     from zkboot.restore.restore_point_parser import parse_restore_point
     from zkboot.stream.point_in_time import RestorePoint
@@ -78,56 +85,71 @@ def restore(options: Namespace) -> int:
     if options.clients_stay_here and (options.to is not None or options.path is not None or options.abort):
         raise UsageError("--clients-stay-here does not work with --to, --path or --abort")
     if options.to is not None:
-        return _restore_to(options)
-    settings = settings_of(options)
-    show_progress(options)
+        return _export_to_folder(options)
+    settings = load_command_settings(options)
+    enable_progress_bar(options)
     if options.path is not None:
-        return _restore_path(options, settings)
+        return _restore_subtree(options, settings)
     if options.delete_newer or options.reuse_numbers:
         raise UsageError("--reuse-numbers and --delete-newer work only with --path")
     if options.abort and options.dry_run:
         raise UsageError("--abort has no dry run", "`zkboot status` shows the command that is in progress")
     if options.abort:
-        return new_generation(options, "restore", "")
-    if moves.only_marks(options):
-        return moves.mark_competitors(options, settings)
+        return run_new_generation_command(options, "restore", "")
+    if cluster_move.is_marker_only_request(options):
+        return cluster_move.mark_other_clusters_as_moved(options, settings)
     end = RestorePoint(zxid=parse_restore_point(getattr(options, "end", None)).zxid)
     before = parse_restore_point(options.before)
     adopt = options.adopt_cluster_id or options.place is not None
-    with nothing_done(), advice_on_damage("nothing was done; zkboot backups lists the other backups"):
-        _, repository = opened(options)
-        moves.expect_restore_is_meant(options, world(settings), settings)
-        asked = plans.RestoreRequest(options.name, before, adopt, end, meant(options, repository), options.planned_move)
-        chosen = planning.plan_restore(world(settings), repository, settings, asked, speaker(options))
-        effect = question.of_restore(options, world(settings), buckets_of(settings).primary, settings, chosen)
+    with report_nothing_done_on_signal(), add_advice_to_damage_errors("nothing was done; zkboot backups lists the other backups"):
+        _, repository = open_selected_repository(options)
+        cluster_move.refuse_accidental_restore(options, build_world(settings), settings)
+        request = plans.RestoreRequest(
+            options.name, before, adopt, end, source_cluster_id(options, repository), options.planned_move
+        )
+        restore_plan = planning.plan_restore(build_world(settings), repository, settings, request, make_logger(options))
+        effect = recovery_prompt.describe_restore_effect(
+            options, build_world(settings), open_backup_buckets(settings).primary, settings, restore_plan
+        )
     if options.dry_run:
-        speaker(options)(f"without --dry-run, this command {effect}")
+        make_logger(options)(f"without --dry-run, this command {effect}")
         return EXIT_DONE
-    pinned_zxid = None if options.name else chosen.last_zxid  # a backup's name fixes the restore point already
-    confirm(options, settings, effect, f"{chosen.manifest.cluster_id} {chosen.last_zxid}", pinned_zxid)
+    pinned_zxid = None if options.name else restore_plan.last_zxid  # a backup's name fixes the restore point already
+    confirm_with_cluster_name(
+        options, settings, effect, f"{restore_plan.manifest.cluster_id} {restore_plan.last_zxid}", pinned_zxid
+    )
 
-    def restore_and_settle(here: "World", own_settings: Settings, say: "CycleLogger") -> int:
-        code = execution.execute_restore_plan(here, own_settings, say, chosen, options.replace_live)
-        if code == EXIT_DONE:
-            moves.settle_after_restore(options, here, own_settings, chosen)
-        return code
+    def restore_and_settle(node_world: "World", own_settings: Settings, log: "CycleLogger") -> int:
+        exit_code = execution.execute_restore_plan(node_world, own_settings, log, restore_plan, options.replace_live)
+        if exit_code == EXIT_DONE:
+            cluster_move.mark_inactive_cluster_after_restore(options, node_world, own_settings, restore_plan)
+        return exit_code
 
-    return with_first_backup(options, restore_and_settle, chosen.success_message)
+    return start_generation_and_back_up(options, restore_and_settle, restore_plan.success_message)
 
 
-def _restore_to(options: Namespace) -> int:
+def _export_to_folder(options: Namespace) -> int:
     from zkboot.restore import datadir_export
 
-    others = ("path", "delete_newer", "reuse_numbers", "dry_run", "abort", "replace_live", "planned_move", "instance")
-    if not options.to or any(getattr(options, name) for name in others):
+    conflicting_options = (
+        "path",
+        "delete_newer",
+        "reuse_numbers",
+        "dry_run",
+        "abort",
+        "replace_live",
+        "planned_move",
+        "instance",
+    )
+    if not options.to or any(getattr(options, name) for name in conflicting_options):
         raise UsageError("--to needs a folder, and works only with a backup's name, --latest or --before")
     point = restore_point_parser.parse_restore_point(options.before)
     _, repository, cluster_id = open_cluster_backups(options)
-    datadir_export.export_datadir(repository, cluster_id, options.name, point, options.to, speaker(options))
+    datadir_export.export_datadir(repository, cluster_id, options.name, point, options.to, make_logger(options))
     return EXIT_DONE
 
 
-def _restore_path(options: Namespace, settings: Settings) -> int:
+def _restore_subtree(options: Namespace, settings: Settings) -> int:
     from zkboot.restore import subtree_restore
 
     if options.before is None or options.abort or options.replace_live or options.adopt_cluster_id:
@@ -135,20 +157,29 @@ def _restore_path(options: Namespace, settings: Settings) -> int:
     if options.place is not None or options.as_of is not None or options.of is not None or options.planned_move:
         raise UsageError("--path uses the cluster's own backups:", "remove --from, --as-of, --of and --planned-move")
     path = subtree_restore.validate_path(options.path)
-    here = world(settings)
-    with nothing_done():
-        living = subtree_restore.LiveEnsemble.from_settings(here, settings)
-        past = subtree_restore.make_past_subtree_reader(here, buckets_of(settings).primary, settings, options.before)
-        found = subtree_restore.compare_with_past(living, past, path, options.delete_newer, options.reuse_numbers)
-    print_as(options, found, subtree_restore.format_comparison, subtree_restore.format_comparison_json)
-    if found.plan.is_empty or options.dry_run:
+    node_world = build_world(settings)
+    with report_nothing_done_on_signal():
+        live_ensemble = subtree_restore.LiveEnsemble.from_settings(node_world, settings)
+        past_tree = subtree_restore.make_past_subtree_reader(
+            node_world, open_backup_buckets(settings).primary, settings, options.before
+        )
+        comparison = subtree_restore.compare_with_past(
+            live_ensemble, past_tree, path, options.delete_newer, options.reuse_numbers
+        )
+    print_text_or_json(options, comparison, subtree_restore.format_comparison, subtree_restore.format_comparison_json)
+    if comparison.plan.is_empty or options.dry_run:
         return EXIT_DONE
     paths = [
-        [one.path for one in part]
-        for part in (found.plan.creations, found.plan.data_changes, found.plan.acl_changes, found.plan.deletions)
+        [operation.path for operation in operations]
+        for operations in (
+            comparison.plan.creations,
+            comparison.plan.data_changes,
+            comparison.plan.acl_changes,
+            comparison.plan.deletions,
+        )
     ]
     effect = "writes this into the ensemble, which keeps serving"
-    confirm(options, settings, effect, f"{found.past.last_zxid} {paths}", found.past.last_zxid)
-    subtree_restore.apply_subtree_plan(living, found.plan, speaker(options))
-    speaker(options)(f"{path} is back {subtree_restore.describe_restore_point(found.past)}")
+    confirm_with_cluster_name(options, settings, effect, f"{comparison.past.last_zxid} {paths}", comparison.past.last_zxid)
+    subtree_restore.apply_subtree_plan(live_ensemble, comparison.plan, make_logger(options))
+    make_logger(options)(f"{path} is back {subtree_restore.describe_restore_point(comparison.past)}")
     return EXIT_DONE

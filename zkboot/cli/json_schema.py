@@ -8,22 +8,22 @@ from operator import attrgetter
 from typing import Any
 
 from zkboot import model
-from zkboot.cli.status import Figures, Next, Status, Stream
+from zkboot.cli.node_status import ServerStats, Status, StreamStatus, UpcomingTasks
 from zkboot.loop.pause import Pause
 from zkboot.tls.status import TlsStatus
 
-KEYS: Mapping[type, str] = {
+JSON_KEYS_BY_TYPE: Mapping[type, str] = {
     Status: "tolerance decision=turn.decision servers refused_connections pause tls next stream drill_failure"
     " dns_failure silence_failure observation=turn.observation",
     model.Unknown: "unknown=why",
     model.Decision: "row row_name=name action reason choices change aside back_up conditions noted=conditions",
     model.Reconfiguration: "joining leaving version",
     model.Server: "id address role client_port quorum_port election_port",
-    Figures: "version behind connections uptime refused mismatches stalls counters_unknown=unknown",
+    ServerStats: "version behind connections uptime refused mismatches stalls counters_unknown=unknown",
     Pause: "until left by",
     TlsStatus: "levels wish certificate_days why_off auth_problem",
-    Next: "backup drill audit",
-    Stream: "age gap",
+    UpcomingTasks: "backup drill audit",
+    StreamStatus: "age gap",
     model.Observation: "me limits cluster terminating record reports group witnesses backup disk server quorum foreign date"
     " condition_ages restarts comparison bucket taken=terminating held=condition_ages",
     model.ConditionAge: "seconds since",
@@ -54,13 +54,13 @@ KEYS: Mapping[type, str] = {
 }
 
 
-def plain(value: Any) -> Any:
+def to_json_value(value: Any) -> Any:
     """Convert a value into what `json.dumps` accepts. Sets become sorted lists."""
     if hasattr(value, "_fields"):
-        keys = (word.partition("=") for word in KEYS[type(value)].split())
-        return {key: plain(attrgetter(field or key)(value)) for key, _, field in keys}
+        keys = (word.partition("=") for word in JSON_KEYS_BY_TYPE[type(value)].split())
+        return {key: to_json_value(attrgetter(field or key)(value)) for key, _, field in keys}
     if isinstance(value, Mapping):
-        return {str(name): plain(part) for name, part in value.items()}
+        return {str(name): to_json_value(part) for name, part in value.items()}
     if isinstance(value, frozenset | tuple):
-        return [plain(part) for part in (sorted(value) if isinstance(value, frozenset) else value)]
+        return [to_json_value(part) for part in (sorted(value) if isinstance(value, frozenset) else value)]
     return value

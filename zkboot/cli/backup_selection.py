@@ -6,7 +6,13 @@ from collections.abc import Collection
 from typing import TYPE_CHECKING
 
 from zkboot.backup.backup_location import BackupLocation, parse_location
-from zkboot.cli.shared import buckets_of, expect_node, settings_of, show_progress, world
+from zkboot.cli.command_support import (
+    build_world,
+    enable_progress_bar,
+    load_command_settings,
+    open_backup_buckets,
+    require_local_settings,
+)
 from zkboot.errors import SettingsError, UsageError
 from zkboot.settings import string_formats
 from zkboot.settings.keys import Settings
@@ -15,24 +21,24 @@ if TYPE_CHECKING:
     from zkboot.backup.repository import BackupRepository
 
 
-def opened(options: Namespace) -> tuple[Settings, "BackupRepository"]:
+def open_selected_repository(options: Namespace) -> tuple[Settings, "BackupRepository"]:
     """Return the command's own settings, and the repository that the flags name. Raises UsageError."""
     from zkboot.aws import backup_locations
 
-    as_of = _second_of(options.as_of)
+    as_of = _parse_as_of_time(options.as_of)
     if options.place is not None:
         url = f"{options.place}/" if options.place[-1:].isalnum() else options.place
-        place = parse_location(url)
+        location = parse_location(url)
         if as_of is not None:
-            if place.as_of not in (None, as_of):
-                raise UsageError(f"--from names the time @{place.as_of}, and --as-of another one:", "remove one of them")
-            place = place._replace(as_of=as_of)
-        settings = _settings_for(options, place)
-        return settings, backup_locations.open_read_only_repository(settings, place)
-    settings = settings_of(options)
-    own = _own_repository(options, settings)
-    return settings, own if as_of is None else backup_locations.open_read_only_repository(
-        settings, own.location._replace(as_of=as_of)
+            if location.as_of not in (None, as_of):
+                raise UsageError(f"--from names the time @{location.as_of}, and --as-of another one:", "remove one of them")
+            location = location._replace(as_of=as_of)
+        settings = _load_settings_for_location(options, location)
+        return settings, backup_locations.open_read_only_repository(settings, location)
+    settings = load_command_settings(options)
+    own_repository = _open_own_repository(options, settings)
+    return settings, own_repository if as_of is None else backup_locations.open_read_only_repository(
+        settings, own_repository.location._replace(as_of=as_of)
     )
 
 
@@ -46,12 +52,16 @@ def open_cluster_backups(options: Namespace) -> tuple[Settings, "BackupRepositor
 
     if getattr(options, "path", None) is not None:
         options.path = parse_znode_path(options.path)
-    show_progress(options)
-    settings, repository = opened(options)
-    return settings, repository, meant(options, repository) or find_default_cluster_id(world(settings), repository, settings)
+    enable_progress_bar(options)
+    settings, repository = open_selected_repository(options)
+    return (
+        settings,
+        repository,
+        source_cluster_id(options, repository) or find_default_cluster_id(build_world(settings), repository, settings),
+    )
 
 
-def meant(options: Namespace, repository: "BackupRepository") -> str | None:
+def source_cluster_id(options: Namespace, repository: "BackupRepository") -> str | None:
     """Return the id of the cluster whose data the operator asks for, or None for the command's own cluster.
 
     Raises CommandRefused.
@@ -69,7 +79,9 @@ def meant(options: Namespace, repository: "BackupRepository") -> str | None:
     return find_only_cluster_id(repository)
 
 
-def of_several(options: Namespace, settings: Settings, repository: "BackupRepository", writers: Collection[str]) -> str | None:
+def choose_cluster_id_among_writers(
+    options: Namespace, settings: Settings, repository: "BackupRepository", writers: Collection[str]
+) -> str | None:
     """Return the cluster that `backups` and `verify` select among the `writers`, the clusters with backups in the repository.
 
     That is the cluster in --of, or else the own cluster if there are several writers. The result is None if no choice is known.
@@ -77,11 +89,11 @@ def of_several(options: Namespace, settings: Settings, repository: "BackupReposi
     from zkboot.restore.source_selection import read_own_cluster_id
 
     if options.of is not None:
-        return meant(options, repository)
-    return read_own_cluster_id(world(settings), settings) if len(writers) > 1 and options.place is None else None
+        return source_cluster_id(options, repository)
+    return read_own_cluster_id(build_world(settings), settings) if len(writers) > 1 and options.place is None else None
 
 
-def _second_of(text: str | None) -> int | None:
+def _parse_as_of_time(text: str | None) -> int | None:
     from zkboot.restore.time_parser import parse_time
 
     if text is None:
@@ -92,29 +104,29 @@ def _second_of(text: str | None) -> int | None:
     return int(instant)
 
 
-def needs_no_cluster(options: Namespace) -> bool:
+def runs_without_cluster_settings(options: Namespace) -> bool:
     """Whether the command only reads the backup location in --from, on a machine that is no node, and without --cluster."""
     if getattr(options, "place", None) is None or options.cluster is not None or getattr(options, "instance", None) is not None:
         return False
     try:
-        expect_node(options)
+        require_local_settings(options)
     except SettingsError:
         return options.command != "restore" or options.to is not None
     return False
 
 
-def _settings_for(options: Namespace, place: BackupLocation) -> Settings:
+def _load_settings_for_location(options: Namespace, location: BackupLocation) -> Settings:
     from zkboot.remote import discovery
 
-    if needs_no_cluster(options):
-        return discovery.settings("any", options.region, {"aws.bucket": place.bucket})
-    return settings_of(options)
+    if runs_without_cluster_settings(options):
+        return discovery.load_cluster_settings("any", options.region, {"aws.bucket": location.bucket})
+    return load_command_settings(options)
 
 
-def _own_repository(options: Namespace, settings: Settings) -> "BackupRepository":
-    first, copy = buckets_of(settings)
+def _open_own_repository(options: Namespace, settings: Settings) -> "BackupRepository":
+    primary, copy = open_backup_buckets(settings)
     if not getattr(options, "copies", False):
-        return first
+        return primary
     if copy is None:
         raise UsageError("there is no second bucket: backup.copy_bucket is not set")
     if getattr(options, "scheduled", False):

@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 from zkboot.model import ReasonCode
 
 
-class Reason(NamedTuple):
+class UnhealthyReason(NamedTuple):
     """The reason in a member's metrics, with the fields of its `Decision`. A later zkboot may send further codes."""
 
     text: str = ""
@@ -19,30 +19,30 @@ class Reason(NamedTuple):
     choices: tuple[str, ...] = ()
 
 
-def of_metrics(metrics: Mapping[str, Any]) -> Reason:
+def parse_reason_from_metrics(metrics: Mapping[str, Any]) -> UnhealthyReason:
     text = str(metrics.get("Reason", ""))
     choices = metrics.get("Choices")
     if metrics.get("RecordUnknown") and not metrics.get("Code"):  # the only blocker that images up to 0.10.0 mark
-        return Reason(text, ReasonCode.BLOCKED)
+        return UnhealthyReason(text, ReasonCode.BLOCKED)
     if "Code" not in metrics:
-        return _of_old_image(text)
-    listed = tuple(map(str, choices)) if isinstance(choices, list) else ()  # any program on the instance can write metrics
-    return Reason(text, str(metrics["Code"]), str(metrics.get("Detail", "")), listed)
+        return _parse_reason_of_old_image(text)
+    choice_texts = tuple(map(str, choices)) if isinstance(choices, list) else ()  # any program on the instance can write metrics
+    return UnhealthyReason(text, str(metrics["Code"]), str(metrics.get("Detail", "")), choice_texts)
 
 
-def _of_old_image(text: str) -> Reason:
-    if worse := text.partition("not as good as the others: ")[2]:
-        return Reason(text, ReasonCode.BAD_CANARY, worse.partition(". It stays")[0])
+def _parse_reason_of_old_image(text: str) -> UnhealthyReason:
+    if canary_detail := text.partition("not as good as the others: ")[2]:
+        return UnhealthyReason(text, ReasonCode.BAD_CANARY, canary_detail.partition(". It stays")[0])
     if "the server has ended soon after" in text:
-        return Reason(text, ReasonCode.CRASH_LOOP)
+        return UnhealthyReason(text, ReasonCode.CRASH_LOOP)
     first, *others = text.partition(" must choose: ")[2].split("; `")
-    return Reason(text, choices=(first, *(f"`{other}" for other in others)) if first else ())
+    return UnhealthyReason(text, choices=(first, *(f"`{other}" for other in others)) if first else ())
 
 
-def refuses_a_copy(errors: str, copies: int) -> bool:
+def is_duplicate_request_error(errors: str, copies: int) -> bool:
     """Whether an old image has refused the second copy of a request. The first copy may have run all the same."""
     return "because this request has arrived before" in errors or (copies > 1 and "s too late" in errors)
 
 
-def takes_no_requests(errors: str) -> bool:
+def is_remote_command_unsupported(errors: str) -> bool:
     return "there is no command answer" in errors

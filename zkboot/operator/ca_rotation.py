@@ -21,42 +21,44 @@ from zkboot.tls.ca_parameters import CA_SIGNING_DELAY_SECONDS, CLIENT_CA_PURPOSE
 from zkboot.tls.client_trust import read_trust_list_from_ssm
 from zkboot.world import StateStore
 
-KNOWN = 2 * 3600.0  # after this time, every running member trusts a new CA
-STOLEN = "docs/security.md#a-key-was-stolen"
+SECONDS_UNTIL_CA_IS_TRUSTED = 2 * 3600.0  # after this time, every running member trusts a new CA
+STOLEN_KEY_DOCS_LINK = "docs/security.md#a-key-was-stolen"
 
 
-class Step(NamedTuple):
+class RotationStep(NamedTuple):
     """One step of a rotation: the new texts of both SSM parameters (None if unchanged), and the message for the operator."""
 
     authorities: str | None
     client: str | None
-    said: str
+    message: str
 
 
-def renew(options: argparse.Namespace) -> str:
+def advance_ca_rotation(options: argparse.Namespace) -> str:
     """Take the next step of the rotation. Return a message that says what was done, and what the operator must do next."""
-    cluster, aws = _where(options)
-    at, client_at = ca_parameters.build_parameter_names(cluster)
+    cluster, aws = _resolve_cluster_and_region(options)
+    ca_parameter, client_parameter = ca_parameters.build_parameter_names(cluster)
     store = S3Store(Settings(cluster, aws))
-    text = store.get_secret(at)
-    client = store.get_secret(client_at)
-    if text is None and client is None and store.get_secret(aws.witness) is None:
+    ca_text = store.get_secret(ca_parameter)
+    client_file = store.get_secret(client_parameter)
+    if ca_text is None and client_file is None and store.get_secret(aws.witness) is None:
         raise UsageError(
             f"nothing was done: no cluster {cluster} has started in this region, as there is no parameter {aws.witness}. Correct"
             " --cluster or --region"
         )
     now = time.time()
-    step = next_step(cluster, None if text is None else ca_parameters.parse_cas(text, cluster, at), client, now)
-    for name, value in ((at, step.authorities), (client_at, step.client)):
+    step = plan_next_rotation_step(
+        cluster, None if ca_text is None else ca_parameters.parse_cas(ca_text, cluster, ca_parameter), client_file, now
+    )
+    for name, value in ((ca_parameter, step.authorities), (client_parameter, step.client)):
         if value is not None:
-            overwrite(aws, name, value)
-    own = "; for each application with a certificate of its own, first run `zkboot client issue NAME` again"
-    said = step.said + (own if step.client else "")
+            overwrite_ssm_secret(aws, name, value)
+    reissue_advice = "; for each application with a certificate of its own, first run `zkboot client issue NAME` again"
+    message = step.message + (reissue_advice if step.client else "")
     if step.authorities and step.client:
-        return said + _warn_of_application_keys(store, cluster)
+        return message + _warn_of_application_keys(store, cluster)
     if step.authorities:
-        return f"{said}. The former keys stay valid for 60 days; for a stolen key, see {STOLEN}"
-    return said
+        return f"{message}. The former keys stay valid for 60 days; for a stolen key, see {STOLEN_KEY_DOCS_LINK}"
+    return message
 
 
 def _warn_of_application_keys(store: StateStore, cluster: str) -> str:
@@ -72,11 +74,11 @@ def _warn_of_application_keys(store: StateStore, cluster: str) -> str:
         return ""
     return (
         f". WARNING: the keys of {names} stay valid, also if you issue them again. For each one that may be stolen, first run"
-        f" `zkboot client revoke NAME`; see {STOLEN}"
+        f" `zkboot client revoke NAME`; see {STOLEN_KEY_DOCS_LINK}"
     )
 
 
-def overwrite(aws: Aws, name: str, value: str) -> None:
+def overwrite_ssm_secret(aws: Aws, name: str, value: str) -> None:
     """Overwrite a SecureString parameter in SSM. The nodes' role may not do this."""
     with translate_aws_errors("ssm:PutParameter", f"the parameter {name}"):
         tier = "Intelligent-Tiering"  # the free tier, unless a company's large CA makes the value longer than 4 KB
@@ -85,31 +87,35 @@ def overwrite(aws: Aws, name: str, value: str) -> None:
         )
 
 
-def next_step(cluster: str, known: ClusterCas | None, client: str | None, now: float) -> Step:
-    if known is None or known.filter_by_purpose(MEMBER_CA_PURPOSE)[-1].expires_at <= now:
-        new = ca_parameters.create_cluster_cas(cluster, now)
-        said = "the cluster's CAs are new. Members use them within an hour, and then every client must fetch its file again"
-        return Step(ca_parameters.serialize_cas(new), ca_parameters.issue_client_bundle(new, now), said)
-    newest = known.filter_by_purpose(CLIENT_CA_PURPOSE)[-1]
-    learned = newest.valid_from + KNOWN
-    signs = newest.valid_from + CA_SIGNING_DELAY_SECONDS
-    if client is None or newest.certificate_pem not in client:
-        if now < learned:
-            return Step(None, None, f"not all members know the new CAs yet: run this again after {_instant(learned)}")
-        said = f"there is a new file for clients: each must fetch it before {_instant(signs)}, when members use new certificates"
-        return Step(None, ca_parameters.issue_client_bundle(known, now, newest), said)
-    over = signs + ca_parameters.MEMBER_CERTIFICATE_VALIDITY_SECONDS
-    if len(known.filter_by_purpose(CLIENT_CA_PURPOSE)) > 1 and now < over:
-        return Step(None, None, f"nothing is left to do: the old CAs stay valid until {_instant(over)}")
+def plan_next_rotation_step(cluster: str, authorities: ClusterCas | None, client_file: str | None, now: float) -> RotationStep:
+    if authorities is None or authorities.filter_by_purpose(MEMBER_CA_PURPOSE)[-1].expires_at <= now:
+        new_authorities = ca_parameters.create_cluster_cas(cluster, now)
+        message = "the cluster's CAs are new. Members use them within an hour, and then every client must fetch its file again"
+        return RotationStep(
+            ca_parameters.serialize_cas(new_authorities), ca_parameters.issue_client_bundle(new_authorities, now), message
+        )
+    newest = authorities.filter_by_purpose(CLIENT_CA_PURPOSE)[-1]
+    trusted_at = newest.valid_from + SECONDS_UNTIL_CA_IS_TRUSTED
+    signs_at = newest.valid_from + CA_SIGNING_DELAY_SECONDS
+    if client_file is None or newest.certificate_pem not in client_file:
+        if now < trusted_at:
+            return RotationStep(
+                None, None, f"not all members know the new CAs yet: run this again after {_format_utc_minute(trusted_at)}"
+            )
+        message = f"there is a new file for clients: each must fetch it before {_format_utc_minute(signs_at)}, when members use new certificates"
+        return RotationStep(None, ca_parameters.issue_client_bundle(authorities, now, newest), message)
+    old_cas_end = signs_at + ca_parameters.MEMBER_CERTIFICATE_VALIDITY_SECONDS
+    if len(authorities.filter_by_purpose(CLIENT_CA_PURPOSE)) > 1 and now < old_cas_end:
+        return RotationStep(None, None, f"nothing is left to do: the old CAs stay valid until {_format_utc_minute(old_cas_end)}")
     trusted = ClusterCas(
-        tuple(one for whose in (MEMBER_CA_PURPOSE, CLIENT_CA_PURPOSE) for one in known.list_trusted_cas(whose, now))
+        tuple(ca for purpose in (MEMBER_CA_PURPOSE, CLIENT_CA_PURPOSE) for ca in authorities.list_trusted_cas(purpose, now))
     )
-    both = ClusterCas(trusted.cas + ca_parameters.create_cluster_cas(cluster, now).cas)
-    said = f"there are new CAs, and members use them within an hour: run this again after {_instant(now + KNOWN)}"
-    return Step(ca_parameters.serialize_cas(both), None, said)
+    old_and_new = ClusterCas(trusted.cas + ca_parameters.create_cluster_cas(cluster, now).cas)
+    message = f"there are new CAs, and members use them within an hour: run this again after {_format_utc_minute(now + SECONDS_UNTIL_CA_IS_TRUSTED)}"
+    return RotationStep(ca_parameters.serialize_cas(old_and_new), None, message)
 
 
-def _where(options: argparse.Namespace) -> tuple[str, Aws]:
+def _resolve_cluster_and_region(options: argparse.Namespace) -> tuple[str, Aws]:
     """Return the cluster's name and the AWS settings.
 
     On a node they come from the settings, elsewhere from the command line and the environment.
@@ -126,5 +132,5 @@ def _where(options: argparse.Namespace) -> tuple[str, Aws]:
     return options.cluster, Aws(bucket="", region=region, witness=f"/zkboot/{options.cluster}/cluster-id")
 
 
-def _instant(at: float) -> str:
-    return time.strftime("%Y-%m-%dT%H:%MZ", time.gmtime(at))
+def _format_utc_minute(timestamp: float) -> str:
+    return time.strftime("%Y-%m-%dT%H:%MZ", time.gmtime(timestamp))

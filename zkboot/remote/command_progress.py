@@ -10,48 +10,48 @@ from zkboot.remote.request import Request
 from zkboot.settings.keys import Settings
 from zkboot.text import escape_unprintable
 
-UNIT = "zkboot-request"  # each command that comes through Run Command has its own unit, with a random suffix
-AGAIN = 5.0  # also the delay before the first poll
-EARLY = 3.0  # this machine's estimate of AWS's time may be ahead by this much
+REQUEST_UNIT_PREFIX = "zkboot-request"  # each command that comes through Run Command has its own unit, with a random suffix
+POLL_INTERVAL_SECONDS = 5.0  # also the delay before the first poll
+CLOCK_SKEW_MARGIN_SECONDS = 3.0  # this machine's estimate of AWS's time may be ahead by this much
 
 
-class Progress:
+class ProgressReader:
     """A reader that shows the lines which a member logs for one request.
 
     `now` is AWS's time before the request is sent. `shown_lines` has the lines that were shown so far.
     """
 
     def __init__(self, settings: Settings, instance: str, request: Request, now: float, show: Callable[[str], None]) -> None:
-        self.shown: list[str] = []
+        self.shown_lines: list[str] = []
         self._group = LogGroup(settings.aws, settings.aws.log_group)
-        self._streams = f"{instance}/{UNIT}"
-        self._heading = request.heading
-        self._since = round((now - EARLY) * 1000)
+        self._stream_prefix = f"{instance}/{REQUEST_UNIT_PREFIX}"
+        self._heading = request.log_heading
+        self._since = round((now - CLOCK_SKEW_MARGIN_SECONDS) * 1000)
         self._show = show
         self._stream = ""
-        self._seen = set[str]()
-        self._due = time.monotonic() + AGAIN if settings.aws.log_group else inf
+        self._seen_event_ids = set[str]()
+        self._next_poll_at = time.monotonic() + POLL_INTERVAL_SECONDS if settings.aws.log_group else inf
 
-    def look(self) -> None:
+    def show_new_lines(self) -> None:
         """Show the new lines, if a poll is due.
 
         The command does not depend on CloudWatch, so the first failure ends the polling.
         """
-        if time.monotonic() < self._due:
+        if time.monotonic() < self._next_poll_at:
             return
         try:
-            for event in self._group.read_events(self._since, None, self._stream or self._streams):
-                self._take(event)
-            self._due = time.monotonic() + AGAIN
+            for event in self._group.read_events(self._since, None, self._stream or self._stream_prefix):
+                self._handle_event(event)
+            self._next_poll_at = time.monotonic() + POLL_INTERVAL_SECONDS
         except UnknownFact:
-            self._due = inf
+            self._next_poll_at = inf
 
-    def _take(self, event: StoredLogEvent) -> None:
+    def _handle_event(self, event: StoredLogEvent) -> None:
         if not self._stream and event.message.startswith(self._heading):
             self._stream = event.stream
-        elif event.stream == self._stream and event.id not in self._seen:
-            self.shown.append(event.message)
+        elif event.stream == self._stream and event.id not in self._seen_event_ids:
+            self.shown_lines.append(event.message)
             self._show(escape_unprintable(event.message))
-        self._seen.add(event.id)
+        self._seen_event_ids.add(event.id)
         if event.stream == self._stream:
             self._since = event.timestamp_ms

@@ -3,24 +3,40 @@
 import os
 from argparse import Namespace
 
-from zkboot.cli.command import CONFIRM, FROM_ANYWHERE, Document, Group, OnMember, command, duration, option
-from zkboot.cli.first_backup import with_first_backup
-from zkboot.cli.shared import confirm, loop, nothing_done, settings_of, speaker, world
+from zkboot.cli.command import (
+    CONFIRM_OPTION,
+    REMOTE_CLUSTER_OPTIONS,
+    HelpGroup,
+    MemberExecution,
+    SsmDocument,
+    command,
+    option,
+    parse_duration,
+)
+from zkboot.cli.command_support import (
+    build_world,
+    confirm_with_cluster_name,
+    load_command_settings,
+    make_logger,
+    report_nothing_done_on_signal,
+    run_loop_under_node_lock,
+)
+from zkboot.cli.first_backup import start_generation_and_back_up
 from zkboot.errors import EXIT_DONE, UsageError
 from zkboot.text import format_duration
 
-NEW_GENERATION = (
-    CONFIRM,
+NEW_GENERATION_OPTIONS = (
+    CONFIRM_OPTION,
     option("--replace-live", "go on even if an ensemble serves, or may serve unseen; its members are stopped"),
     option("--abort", "cancel the command that is in progress"),
 )
 
 
 @command(
-    Group.REPAIR,
+    HelpGroup.REPAIR,
     "zkboot pause --for 2h",
-    option("--for TIME", "from 1m to 1d; default: 1h", dest="seconds", type=duration, default=3600.0),
-    *FROM_ANYWHERE,
+    option("--for TIME", "from 1m to 1d; default: 1h", dest="seconds", type=parse_duration, default=3600.0),
+    *REMOTE_CLUSTER_OPTIONS,
 )
 def pause(options: Namespace) -> int:
     """Let no node change the ensemble by itself, for a limited time.
@@ -31,31 +47,31 @@ def pause(options: Namespace) -> int:
     """
     from zkboot.loop import pause
 
-    settings = settings_of(options)
-    begun = pause.begin_pause(world(settings), settings.cluster, options.seconds, _typed_on(options))
-    speaker(options)(
-        f"cluster {settings.cluster} is {begun}, for {format_duration(begun.seconds_left)}: `zkboot resume` ends this"
+    settings = load_command_settings(options)
+    new_pause = pause.begin_pause(build_world(settings), settings.cluster, options.seconds, _describe_requester(options))
+    make_logger(options)(
+        f"cluster {settings.cluster} is {new_pause}, for {format_duration(new_pause.seconds_left)}: `zkboot resume` ends this"
     )
     return EXIT_DONE
 
 
-@command(Group.REPAIR, "zkboot resume", *FROM_ANYWHERE)
+@command(HelpGroup.REPAIR, "zkboot resume", *REMOTE_CLUSTER_OPTIONS)
 def resume(options: Namespace) -> int:
     """End the pause; every node continues within a minute."""
     from zkboot.loop import pause
 
-    settings = settings_of(options)
-    pause.end_pause(world(settings), settings.cluster, _typed_on(options))
-    speaker(options)(f"cluster {settings.cluster} is no longer paused: every node continues within a minute")
+    settings = load_command_settings(options)
+    pause.end_pause(build_world(settings), settings.cluster, _describe_requester(options))
+    make_logger(options)(f"cluster {settings.cluster} is no longer paused: every node continues within a minute")
     return EXIT_DONE
 
 
-def _typed_on(options: Namespace) -> str:
+def _describe_requester(options: Namespace) -> str:
     """Return who has typed the command, so that others know whom to ask about a pause. A node returns "", and names itself."""
     return f"{os.uname().nodename} by {os.environ.get('USER', 'a pipeline')}" if options.cluster else ""
 
 
-@command(Group.REPAIR, "zkboot leave", on_member=OnMember(Document.OPERATE))
+@command(HelpGroup.REPAIR, "zkboot leave", on_member=MemberExecution(SsmDocument.OPERATE))
 def leave(options: Namespace) -> int:
     """Take this node out of the ensemble and stop its server.
 
@@ -64,10 +80,15 @@ def leave(options: Namespace) -> int:
     """
     from zkboot.loop import cycle_commands
 
-    return loop(options, cycle_commands.leave_and_stop)
+    return run_loop_under_node_lock(options, cycle_commands.leave_and_stop)
 
 
-@command(Group.REPAIR, "zkboot reseed", *NEW_GENERATION, on_member=OnMember(Document.RESCUE, "--confirm --replace-live --abort"))
+@command(
+    HelpGroup.REPAIR,
+    "zkboot reseed",
+    *NEW_GENERATION_OPTIONS,
+    on_member=MemberExecution(SsmDocument.RESCUE, "--confirm --replace-live --abort"),
+)
 def reseed(options: Namespace) -> int:
     """Continue the cluster from this node's data, after a halt.
 
@@ -75,15 +96,15 @@ def reseed(options: Namespace) -> int:
     starts a new generation from its own disk, and the other nodes join it. Newer data on the other nodes is lost to the cluster,
     but stays in their archives for at least a week. `zkboot plan` says which node has the newest data.
     """
-    return new_generation(options, "reseed", "stops every member and continues from the data of this node alone")
+    return run_new_generation_command(options, "reseed", "stops every member and continues from the data of this node alone")
 
 
 @command(
-    Group.REPAIR,
+    HelpGroup.REPAIR,
     "zkboot create --accept-data-loss",
-    *NEW_GENERATION,
+    *NEW_GENERATION_OPTIONS,
     option("--accept-data-loss", "required: confirms that all data may be lost"),
-    on_member=OnMember(Document.RESCUE, "--confirm --replace-live --abort --accept-data-loss"),
+    on_member=MemberExecution(SsmDocument.RESCUE, "--confirm --replace-live --abort --accept-data-loss"),
 )
 def create(options: Namespace) -> int:
     """Start the cluster again with an EMPTY tree, after a halt.
@@ -92,29 +113,34 @@ def create(options: Namespace) -> int:
     """
     if not (options.accept_data_loss or options.abort):
         raise UsageError("this command starts with an empty tree, and all data may be lost:", "to go on, add --accept-data-loss")
-    return new_generation(options, "create", "stops every member and starts again with an EMPTY tree")
+    return run_new_generation_command(options, "create", "stops every member and starts again with an EMPTY tree")
 
 
-def new_generation(options: Namespace, name: str, effect: str) -> int:
+def run_new_generation_command(options: Namespace, command_name: str, effect: str) -> int:
     """Run `reseed` or `create` after the operator's confirmation, or cancel the intent if --abort is given."""
-    from zkboot.cli import question
-    from zkboot.operator import commands
+    from zkboot.cli import recovery_prompt
+    from zkboot.operator import forced_recovery
 
-    settings = settings_of(options)
+    settings = load_command_settings(options)
     if options.abort:
-        speaker(options)(commands.abort(world(settings), settings))
+        make_logger(options)(forced_recovery.abort_intent(build_world(settings), settings))
         return EXIT_DONE
-    with nothing_done():
-        question.expect_possible(options, world(settings), settings)
-    confirm(options, settings, effect)
-    return with_first_backup(options, lambda w, s, tell: commands.replace(w, s, tell, name, options.replace_live))
+    with report_nothing_done_on_signal():
+        recovery_prompt.check_preconditions_before_prompt(options, build_world(settings), settings)
+    confirm_with_cluster_name(options, settings, effect)
+    return start_generation_and_back_up(
+        options,
+        lambda node_world, own_settings, log: forced_recovery.start_new_generation(
+            node_world, own_settings, log, command_name, options.replace_live
+        ),
+    )
 
 
 @command(
-    Group.REPAIR,
+    HelpGroup.REPAIR,
     "zkboot authority renew --cluster orders --region eu-west-1",
     option("task renew", "take the next step of the rotation", choices=["renew"]),
-    *FROM_ANYWHERE,
+    *REMOTE_CLUSTER_OPTIONS,
 )
 def authority(options: Namespace) -> int:
     """Rotate the certificate authorities (CAs) for TLS and mTLS.
@@ -127,7 +153,7 @@ def authority(options: Namespace) -> int:
     It needs your own credentials (AWS_PROFILE), with ssm:GetParameter and ssm:PutParameter for /zkboot/CLUSTER/ca and
     /zkboot/CLUSTER/client. The nodes' role may not overwrite them.
     """
-    from zkboot.operator import renewal
+    from zkboot.operator import ca_rotation
 
-    speaker(options)(renewal.renew(options))
+    make_logger(options)(ca_rotation.advance_ca_rotation(options))
     return EXIT_DONE

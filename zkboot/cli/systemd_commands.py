@@ -6,8 +6,14 @@ from argparse import Namespace
 from typing import TYPE_CHECKING
 
 from zkboot import __version__
-from zkboot.cli.command import Group, command, option
-from zkboot.cli.shared import loop, settings_of, speaker, stopped_by_signal, world
+from zkboot.cli.command import HelpGroup, command, option
+from zkboot.cli.command_support import (
+    build_world,
+    install_stop_signal_handlers,
+    load_command_settings,
+    make_logger,
+    run_loop_under_node_lock,
+)
 from zkboot.errors import EXIT_DONE, SettingsError
 from zkboot.host.clock import SystemClock
 from zkboot.loop.lock import hold_node_lock, is_lock_awaited
@@ -19,7 +25,7 @@ if TYPE_CHECKING:
     from zkboot.world import World
 
 
-@command(Group.SYSTEMD, "zkboot bootstrap")
+@command(HelpGroup.SYSTEMD, "zkboot bootstrap")
 def bootstrap(options: Namespace) -> int:
     """Make this node a serving member of the ensemble.
 
@@ -30,14 +36,14 @@ def bootstrap(options: Namespace) -> int:
     """
     from zkboot.loop import cycle_commands
 
-    def run(world: "World", settings: Settings, tell: "CycleLogger") -> int:
-        speaker(options)(f"zkboot {__version__} sets up this instance for cluster {settings.cluster}")
-        return cycle_commands.bootstrap_node(world, settings, tell)
+    def run(world: "World", settings: Settings, log: "CycleLogger") -> int:
+        make_logger(options)(f"zkboot {__version__} sets up this instance for cluster {settings.cluster}")
+        return cycle_commands.bootstrap_node(world, settings, log)
 
-    return loop(options, run)
+    return run_loop_under_node_lock(options, run)
 
 
-@command(Group.SYSTEMD, "zkboot wait")
+@command(HelpGroup.SYSTEMD, "zkboot wait")
 def wait(options: Namespace) -> int:
     """Wait until all instances of the group are registered.
 
@@ -46,10 +52,10 @@ def wait(options: Namespace) -> int:
     """
     from zkboot.loop import cycle_commands
 
-    return loop(options, cycle_commands.wait_for_instances)
+    return run_loop_under_node_lock(options, cycle_commands.wait_for_instances)
 
 
-@command(Group.SYSTEMD, "zkboot timers")
+@command(HelpGroup.SYSTEMD, "zkboot timers")
 def timers(options: Namespace) -> int:
     """Enable the timers, so that recovery runs from now on.
 
@@ -59,18 +65,18 @@ def timers(options: Namespace) -> int:
     from zkboot.host import timers
 
     try:
-        settings = settings_of(options)
+        settings = load_command_settings(options)
     except SettingsError as error:
         # `zkboot bootstrap` has named the problem. Recovery runs all the same, so it continues once the settings are right.
         raise SettingsError(timers.enable_timers_without_settings()) from error
     enabled = timers.enable_timers(settings)
-    if why := boot_result.why_plain_text(settings):
-        speaker(options)(f"WARNING: {why}")
-    speaker(options)(boot_result.ending(settings, backups=timers.BACKUP_TIMER in enabled))
+    if reason := boot_result.explain_missing_tls(settings):
+        make_logger(options)(f"WARNING: {reason}")
+    make_logger(options)(boot_result.summarize_boot(settings, backups=timers.BACKUP_TIMER in enabled))
     return EXIT_DONE
 
 
-@command(Group.SYSTEMD, "zkboot recover", option("--quiet", "print nothing if the node is healthy"))
+@command(HelpGroup.SYSTEMD, "zkboot recover", option("--quiet", "print nothing if the node is healthy"))
 def recover(options: Namespace) -> int:
     """Repair this node and, if it leads, the ensemble.
 
@@ -79,23 +85,23 @@ def recover(options: Namespace) -> int:
     """
     from zkboot.loop import quick_check
 
-    checked = sys.argv[1:] == quick_check.TIMER_ARGV  # by `__main__`; a second probe of a stuck server would cost time
-    said = None if checked else quick_check.run_quick_check(settings_of(options))
-    if said:
+    already_checked = sys.argv[1:] == quick_check.TIMER_ARGV  # by `__main__`; a second probe of a stuck server would cost time
+    healthy_message = None if already_checked else quick_check.run_quick_check(load_command_settings(options))
+    if healthy_message:
         if not options.quiet:
-            speaker(options)(said)
+            make_logger(options)(healthy_message)
         return EXIT_DONE
 
-    def run(world: "World", settings: Settings, tell: "CycleLogger") -> int:
+    def run(world: "World", settings: Settings, log: "CycleLogger") -> int:
         from zkboot.loop import cycle_commands  # only with the lock: while another command works, `recover` often starts in vain
 
-        return cycle_commands.recover_node(world, settings, tell, lambda: is_lock_awaited(settings.node.state_dir))
+        return cycle_commands.recover_node(world, settings, log, lambda: is_lock_awaited(settings.node.state_dir))
 
     # The zkboot that holds the lock repairs this node already, and the timer runs again soon.
-    return loop(options, run, lambda settings: 0.0)
+    return run_loop_under_node_lock(options, run, lambda settings: 0.0)
 
 
-@command(Group.SYSTEMD, "zkboot stream")
+@command(HelpGroup.SYSTEMD, "zkboot stream")
 def stream(options: Namespace) -> int:
     """Send this node's transactions to the bucket, every few seconds.
 
@@ -106,21 +112,21 @@ def stream(options: Namespace) -> int:
     from zkboot.aws.segment_bucket import S3SegmentStore
     from zkboot.stream import log_shipping
 
-    settings = settings_of(options)
-    speak = speaker(options)
+    settings = load_command_settings(options)
+    log = make_logger(options)
     if settings.backup.stream == "off":
-        speak("no transactions are sent, because backup.stream is off")
+        log("no transactions are sent, because backup.stream is off")
         return EXIT_DONE
-    stop = stopped_by_signal()
+    stop = install_stop_signal_handlers()
     buckets = [S3SegmentStore(settings)]
     if settings.backup.copy_bucket:
         buckets.append(S3SegmentStore(derive_copy_bucket_settings(settings)))
-    speak(f"sending transactions to {' and '.join(found.bucket for found in buckets)}")
-    log_shipping.ship_until_stopped(settings, buckets, speak, stop)
+    log(f"sending transactions to {' and '.join(bucket.bucket for bucket in buckets)}")
+    log_shipping.ship_until_stopped(settings, buckets, log, stop)
     return EXIT_DONE
 
 
-@command(Group.SYSTEMD, "zkboot ship")
+@command(HelpGroup.SYSTEMD, "zkboot ship")
 def ship(options: Namespace) -> int:
     """Send this instance's journal to CloudWatch Logs.
 
@@ -132,20 +138,22 @@ def ship(options: Namespace) -> int:
     from zkboot.monitoring.logs.log_shipper import JournalShipper
 
     settings = load_settings(options.config, options.set)
-    speak = speaker(options)
+    log = make_logger(options)
     if not settings.aws.log_group:
-        speak("no logs are sent, because aws.log_group is not set")
+        log("no logs are sent, because aws.log_group is not set")
         return EXIT_DONE
-    stop = stopped_by_signal()
+    stop = install_stop_signal_handlers()
     instance = ImdsClient(settings.aws.metadata_endpoint).read_instance_id()
     # The systemd unit has its own user and its own folder (StateDirectory=).
-    place = f"{os.environ.get('STATE_DIRECTORY') or settings.node.state_dir}/shipped.json"
-    speak(f"sending the journal to {settings.aws.log_group}, as {instance}/UNIT")
-    JournalShipper(LogGroup(settings.aws, settings.aws.log_group), f"{instance}/", place, speak, stop.is_set).ship_until_stopped()
+    cursor_path = f"{os.environ.get('STATE_DIRECTORY') or settings.node.state_dir}/shipped.json"
+    log(f"sending the journal to {settings.aws.log_group}, as {instance}/UNIT")
+    JournalShipper(
+        LogGroup(settings.aws, settings.aws.log_group), f"{instance}/", cursor_path, log, stop.is_set
+    ).ship_until_stopped()
     return EXIT_DONE
 
 
-@command(Group.SYSTEMD, "zkboot shutdown")
+@command(HelpGroup.SYSTEMD, "zkboot shutdown")
 def shutdown(options: Namespace) -> int:
     """Send a last report and the rest of the log, before the instance ends.
 
@@ -156,8 +164,8 @@ def shutdown(options: Namespace) -> int:
     from zkboot.zookeeper.data.snapshot_verifier import SealOnlyVerifier
     from zkboot.zookeeper.disk import NodeDisk
 
-    settings = settings_of(options)
-    speak = speaker(options)
-    with hold_node_lock(settings.node.state_dir, 10.0, speak, SystemClock()):
-        speak(shut_down_node(world(settings)._replace(disk=NodeDisk(settings, SealOnlyVerifier)), settings))
+    settings = load_command_settings(options)
+    log = make_logger(options)
+    with hold_node_lock(settings.node.state_dir, 10.0, log, SystemClock()):
+        log(shut_down_node(build_world(settings)._replace(disk=NodeDisk(settings, SealOnlyVerifier)), settings))
     return EXIT_DONE

@@ -1,0 +1,234 @@
+"""The output of `zkboot history`, `zkboot show` and `zkboot top`, as text and as JSON.
+
+Clients wrote the paths and the data. So in text, characters that would control a terminal are shown as escapes.
+"""
+
+import base64
+import json
+from typing import NamedTuple
+
+from zkboot.cli.command_hints import NO_REWRITING, HintRewriter
+from zkboot.restore.history_reader import ZnodeEvent, ZnodeHistory
+from zkboot.restore.stream_coverage import StreamGap
+from zkboot.restore.tree_usage import UsageReport
+from zkboot.stream.point_in_time import RestoreChain, describe_gap
+from zkboot.text import escape_unprintable, format_duration, format_size, format_table, format_time_with_ms, quote_for_shell
+from zkboot.zookeeper.file_formats.znode_tree import Znode
+
+UNESCAPED_CONTROL_CHARACTERS = "\n\t"  # in a znode's data
+MAX_DATA_CHARACTERS = 4000
+MAX_CHILDREN_SHOWN = 100
+
+
+class PastZnode(NamedTuple):
+    """A znode at a restore point. `znode` is None if the znode did not exist then. `children` has names, not paths."""
+
+    path: str
+    restore_point: RestoreChain
+    znode: Znode | None
+    children: tuple[str, ...]
+
+
+def extract_past_znode(path: str, restore_point: RestoreChain, tree: dict[str, Znode]) -> PastZnode:
+    child_prefix = path.rstrip("/") + "/"
+    children = (name.removeprefix(child_prefix) for name in tree if name.startswith(child_prefix) and name != path)
+    return PastZnode(path, restore_point, tree.get(path), tuple(sorted(name for name in children if "/" not in name)))
+
+
+def format_history(history: ZnodeHistory, below: bool, hints: HintRewriter = NO_REWRITING) -> str:
+    path = escape_unprintable(history.path)
+    backup = history.chain.manifest.name
+    if not history.events:
+        if history.since.text:
+            answer = f"No change of {path} is known since {history.since.text} (read from backup {backup} on)."
+        elif history.is_complete:
+            answer = f"{path} did not exist from backup {backup} on."
+        else:
+            answer = f"{path} is not in what could be read, from backup {backup} on. It may have existed in a gap."
+        return "\n".join([answer, *describe_history_coverage(history)])
+    lines = format_table(_format_event_cells(event, below) for event in history.events)
+    last_event = history.events[-1]
+    if any(event.session is None for event in history.events):
+        scope = f"From before backup {backup}{' and from the gaps' if history.gaps else ''}"
+        lines.append(f"{scope}, only the first and the last change of each znode are known.")
+    lines += describe_history_coverage(history)
+    if last_event.session is not None:
+        audit = "With the audit log on (docs/security.md#who-changed-a-znode)"
+        lines.append(
+            f"{audit}, `session={_format_session_id(last_event.session)}` in `zkboot logs --all` has the user and address."
+        )
+    if last_event.action != "created":
+        zxid = last_event.zxid
+        change = "the last change"
+        if history.recursive_delete:
+            zxid, count = history.recursive_delete
+            noun = "znodes" if count > 1 else "znode"
+            change = f"that session deleted it and {count:,} {noun} below it"
+        show_command = f"zkboot show {quote_for_shell(last_event.path)} --before 0x{zxid:x}"
+        lines.append(f"As it was before {change}: {hints.rewrite_text(show_command)}")
+    return "\n".join(lines)
+
+
+def describe_history_coverage(history: ZnodeHistory) -> list[str]:
+    """Return the sentences that say which changes were read, and which may be missing."""
+    lines = [f"GAP: {_describe_gap(gap)}. Changes in it may be missing here." for gap in history.gaps]
+    if deleted := history.deleted_in_gaps:
+        overflow_note = f" and {len(deleted) - 1:,} more" if len(deleted) > 1 else ""
+        lines.append(f"Deleted in a gap, because the next backup lacks it: {escape_unprintable(deleted[0])}{overflow_note}.")
+    if history.unread_backup_count:
+        lines.append(
+            f"Older backups ({history.unread_backup_count}) were not read, because the stream does not reach back to them."
+        )
+    until = (
+        f"The bucket has all {'other ' if history.gaps else ''}changes up to {format_duration(history.chain.age_seconds)} ago."
+    )
+    return [*lines, f"{until} Nothing later is known, because {history.chain.gap_reason}." if history.chain.gap_reason else until]
+
+
+def _describe_gap(gap: StreamGap) -> str:
+    times = [
+        f"{word} {format_time_with_ms(time)}"
+        for word, time in (("after", gap.began_at), ("before", gap.ended_at))
+        if time is not None
+    ]
+    return describe_gap(gap.after_zxid, gap.last_zxid) + (f" (made {' and '.join(times)})" if times else "")
+
+
+def _format_event_cells(event: ZnodeEvent, with_path: bool) -> tuple[str, ...]:
+    session = "" if event.session is None else f"session {_format_session_id(event.session)}"
+    size = "" if event.size is None else f"{event.size} bytes"
+    path = (escape_unprintable(event.path),) if with_path else ()
+    return format_time_with_ms(event.timestamp), f"0x{event.zxid:x}", event.action, *path, size, session
+
+
+def _format_session_id(session_id: int) -> str:
+    return f"0x{session_id & (1 << 64) - 1:x}"
+
+
+def format_history_json(history: ZnodeHistory) -> str:
+    """Format each event as one JSON object on its own line."""
+    return "\n".join(
+        json.dumps(
+            {
+                "path": event.path,
+                "time": format_time_with_ms(event.timestamp),
+                "zxid": f"0x{event.zxid:x}",
+                "event": event.action,
+                "session": None if event.session is None else _format_session_id(event.session),
+                "size": event.size,
+            }
+        )
+        for event in history.events
+    )
+
+
+def format_znode_text(past_znode: PastZnode) -> str:
+    when = (
+        f" of {format_time_with_ms(past_znode.restore_point.last_timestamp)}"
+        if past_znode.restore_point.last_timestamp is not None
+        else ""
+    )
+    gap = (
+        f"\nNothing later is known, because {past_znode.restore_point.gap_reason}." if past_znode.restore_point.gap_reason else ""
+    )
+    path = escape_unprintable(past_znode.path)
+    position = f"after transaction 0x{past_znode.restore_point.last_zxid:x}{when}{gap}"
+    if past_znode.znode is None:
+        return f"{path} did not exist {position}"
+    stat = past_znode.znode.stat
+    data = past_znode.znode.data
+    text = escape_unprintable(data.decode(errors="backslashreplace"), UNESCAPED_CONTROL_CHARACTERS)
+    changed = f", changed {format_time_with_ms(stat.mtime / 1000)} (0x{stat.mzxid:x})" if stat.mzxid != stat.czxid else ""
+    acls = ", ".join(
+        escape_unprintable(f"{acl.scheme}:{acl.id}:{format_acl_permissions(acl.perms)}") for acl in past_znode.znode.acl
+    )
+    overflow_note = (
+        f", and {len(past_znode.children) - MAX_CHILDREN_SHOWN:,} more; --json lists all"
+        if len(past_znode.children) > MAX_CHILDREN_SHOWN
+        else ""
+    )
+    return "\n".join(
+        (
+            f"{path} {position}",
+            f"{past_znode.znode.kind}, created {format_time_with_ms(stat.ctime / 1000)} (0x{stat.czxid:x}){changed}, version {stat.version}",
+            f"ACLs: {acls}",
+            f"children: {', '.join(map(escape_unprintable, past_znode.children[:MAX_CHILDREN_SHOWN])) or 'none'}{overflow_note}",
+            "data: null" if past_znode.znode.data_is_null else f"data: {len(data)} bytes",
+            *((text[:MAX_DATA_CHARACTERS],) if data else ()),
+            *(
+                (f"... These are the first {MAX_DATA_CHARACTERS} characters; --raw writes all.",)
+                if len(text) > MAX_DATA_CHARACTERS
+                else ()
+            ),
+        )
+    )
+
+
+def format_acl_permissions(perms: int) -> str:
+    """Format an ACL's permission bits as the letters that ZooKeeper's own client uses."""
+    return "".join(letter for bit, letter in enumerate("rwcda") if perms >> bit & 1)
+
+
+def format_znode_json(past_znode: PastZnode) -> str:
+    """Format the znode as JSON, with `data` in base64. If the znode did not exist, its data and its other fields are null."""
+    znode = past_znode.znode
+    when = past_znode.restore_point.last_timestamp
+    return json.dumps(
+        {
+            "path": past_znode.path,
+            "zxid": f"0x{past_znode.restore_point.last_zxid:x}",
+            "time": None if when is None else format_time_with_ms(when),
+            "gap": past_znode.restore_point.gap_reason,
+            "data": base64.b64encode(znode.data).decode() if znode else None,
+            "children": past_znode.children if znode else None,
+            "acl": [acl._asdict() for acl in znode.acl] if znode else None,
+            "kind": znode.kind if znode else None,
+            "created": f"0x{znode.stat.czxid:x}" if znode else None,
+            "changed": f"0x{znode.stat.mzxid:x}" if znode else None,
+            "version": znode.stat.version if znode else None,
+        }
+    )
+
+
+def format_top_text(usage: UsageReport) -> str:
+    end = usage.chain
+    gap = f" Nothing later is known, because {usage.chain.gap_reason}." if usage.chain.gap_reason else ""
+    lines = [
+        f"About {usage.total.quantity:,} znodes, {format_size(usage.total.size)}, {format_duration(end.age_seconds)} ago (transaction 0x{end.last_zxid:x}).{gap}"
+    ]
+    if usage.period:
+        began, ended = usage.period
+        lines.append(f"Growth and writes are those of the {format_duration(ended - began)} since {format_time_with_ms(began)}.")
+    for heading, entries in (
+        (("znodes", "size", "largest subtrees", ""), usage.largest),
+        (("znodes", "size", "fastest-growing subtrees", ""), usage.growing),
+        (("writes", "size", "subtrees that are written most", ""), usage.busiest_paths),
+        (("writes", "size", "sessions that write most", ""), usage.busiest_sessions),
+    ):
+        rows = [
+            (f"{number:,}", format_size(size), escape_unprintable(name), usage.session_addresses.get(name, ""))
+            for name, number, size in entries
+        ]
+        lines += ["", *format_table([heading, *rows])] if rows else []
+    return "\n".join(lines)
+
+
+def format_top_json(usage: UsageReport) -> str:
+    since, until = map(format_time_with_ms, usage.period) if usage.period else (None, None)
+    return json.dumps(
+        {
+            "zxid": f"0x{usage.chain.last_zxid:x}",
+            "gap": usage.chain.gap_reason,
+            "since": since,
+            "until": until,
+            "znodes": usage.total.quantity,
+            "size": usage.total.size,
+            "largest": [{"path": path, "znodes": number, "size": size} for path, number, size in usage.largest],
+            "growing": [{"path": path, "znodes": number, "size": size} for path, number, size in usage.growing],
+            "written": [{"path": path, "writes": number, "size": size} for path, number, size in usage.busiest_paths],
+            "sessions": [
+                {"session": name, "writes": number, "size": size, "address": usage.session_addresses.get(name)}
+                for name, number, size in usage.busiest_sessions
+            ],
+        }
+    )

@@ -1,0 +1,188 @@
+"""The commands for rolling restarts, and for the certificates of clients."""
+
+import json
+from argparse import Namespace
+
+from zkboot.cli.command import (
+    CONFIRM_OPTION,
+    REMOTE_CLUSTER_OPTIONS,
+    HelpGroup,
+    MemberExecution,
+    SsmDocument,
+    command,
+    mutually_exclusive,
+    option,
+)
+from zkboot.cli.command_support import build_world, confirm_with_cluster_name, load_command_settings, make_logger
+from zkboot.errors import EXIT_DONE, StaleState, UnknownFact, UsageError, ZkbootError
+from zkboot.text import format_table
+
+RESTART_ON_MEMBER = MemberExecution(SsmDocument.OPERATE, "--abort --confirm", lambda options: not options.new_password)
+
+
+@command(
+    HelpGroup.REPAIR,
+    "zkboot restart --cluster orders",
+    mutually_exclusive(
+        option("--new-password", "with --cluster: first replace the super password in SSM"),
+        option("--abort", "cancel the restarts that have not begun"),
+    ),
+    CONFIRM_OPTION,
+    on_member=RESTART_ON_MEMBER,
+)
+def restart(options: Namespace) -> int:
+    """Restart the servers, one after the other and the leader last.
+
+    The command returns at once, and the members go on by themselves, only while all of them serve. `zkboot status --cluster NAME
+    --wait` follows them. While a restart is under way, the command changes nothing. The command refuses if the SASL users,
+    the CAs, the list of client certificates or the super password cannot be used.
+    """
+    from zkboot.operator import rolling_restart as rolling
+
+    if options.new_password:
+        return _rotate_password_and_restart(options)
+    settings = load_command_settings(options)
+    log = make_logger(options)
+    if options.abort:
+        log(rolling.abort_rolling_restart(build_world(settings), settings))
+    else:  # the plan is a constant, because the estimate of the write stall may change while the operator answers
+        log(
+            rolling.begin_rolling_restart(
+                build_world(settings),
+                settings,
+                lambda effect: confirm_with_cluster_name(options, settings, effect, plan="restart"),
+            )
+        )
+    return EXIT_DONE
+
+
+def _rotate_password_and_restart(options: Namespace) -> int:
+    """Write a new super password with the operator's credentials, then let a member begin the rolling restart."""
+    from zkboot.aws.s3_store import S3Store
+    from zkboot.cli import request_sender
+    from zkboot.operator import rolling_restart as rolling
+    from zkboot.remote import cluster_health
+    from zkboot.remote.cluster_facts import gather_cluster_facts
+
+    if not options.cluster:
+        raise UsageError("the nodes' role may not change the super password", "use your own credentials, and add --cluster NAME")
+    settings = load_command_settings(options)
+    log = make_logger(options)
+    confirm_with_cluster_name(options, settings, "replaces the super password, and restarts all servers one after the other")
+    facts = gather_cluster_facts(settings)
+    pending = [str(facts.pause)] if facts.pause else cluster_health.list_unmet_wait_conditions(facts)
+    if pending:
+        raise StaleState(
+            f"nothing was done, because the cluster is not at rest ({'; '.join(pending)})", rolling.RETRY_LATER_ADVICE
+        )
+    rolling.require_members_support_restart(S3Store(settings), settings.cluster, [member.id for member in facts.members])
+    rolling.replace_super_password(settings)
+    retry_command = f"zkboot restart --cluster {settings.cluster}"
+    log(
+        f"{settings.aws.secret} has a new password. The old one works until the servers restart; if that fails, run `{retry_command}`"
+    )
+    options.confirm = settings.cluster
+    argv = ["restart", "--json"] if options.json else ["restart"]
+    return request_sender.run_command_on_member(options, argv, RESTART_ON_MEMBER)
+
+
+@command(
+    HelpGroup.REPAIR,
+    "zkboot client issue kafka --cluster orders",
+    option("task issue|list|revoke", "what to do", choices=["issue", "list", "revoke"]),
+    option("name NAME", "the application; `shared` is the certificate that all clients can share", nargs="?", default=""),
+    option("--ca FILE", "with issue: accept the certificates of this CA, such as your company's; FILE:2 chooses from a bundle"),
+    CONFIRM_OPTION,
+    *REMOTE_CLUSTER_OPTIONS,
+)
+def client(options: Namespace) -> int:
+    """Issue, list or revoke the mTLS certificate of an application.
+
+    Each certificate has its own identity for ACLs. Its file is the SSM parameter /zkboot/CLUSTER/clients/NAME. Issuing a name
+    again keeps the key and the certificate, and puts the servers' present CAs into the file; for a new key, revoke the name
+    first. The members refuse a revoked certificate within a minute, and `revoke` exits with 3 if it cannot tell them. Open
+    connections last until `zkboot restart`.
+    """
+    from zkboot.aws.s3_store import S3Store
+    from zkboot.operator import client_certificates
+
+    if bool(options.name) == (options.task == "list"):
+        raise UsageError("`issue` and `revoke` need the application's name, and `list` takes none")
+    if options.ca is not None and options.task != "issue":
+        raise UsageError("--ca belongs to `client issue`")
+    if options.task != "list" and not options.cluster:
+        raise UsageError("the nodes' role may not change certificates", "use your own credentials, and add --cluster NAME")
+    settings = load_command_settings(options)
+    log = make_logger(options)
+    store = S3Store(settings)
+    if options.task == "list":
+        certificates = client_certificates.list_certificates(store, settings.cluster)
+        if options.json:
+            print(json.dumps({"clients": [certificate._asdict() for certificate in certificates]}))
+        else:
+            print("\n".join(format_table([client_certificates.ClientCertificate._fields, *certificates])))
+        return EXIT_DONE
+    if options.task == "issue":
+        issued_before = client_certificates.has_valid_key(store, settings.cluster, options.name)
+        certificate = client_certificates.issue_certificate(store, settings, options.name, options.ca)
+        fetch_command = f"aws ssm get-parameter --region {settings.aws.region} --name {certificate.parameter} --with-decryption"
+        fetch_command += " --query Parameter.Value --output text"
+        if certificate.identity == client_certificates.EXTERNAL_CA_IDENTITY_LABEL:
+            log(
+                f"the certificates of the CA {certificate.name} are accepted until {certificate.expires}", **certificate._asdict()
+            )
+            log(
+                f"each client joins this file with its key and certificate, as docs/security.md says: {fetch_command} > {certificate.name}.pem"
+            )
+        else:
+            log(
+                f"{certificate.name} has the identity x509:{certificate.identity} until {certificate.expires}",
+                **certificate._asdict(),
+            )
+            log(f"fetch its file: (umask 077; {fetch_command} > client.pem)")
+            if issued_before:
+                revoke_command = f"zkboot client revoke {certificate.name}"
+                log(
+                    f"the former key of {certificate.name} stays valid; if it was stolen, run `{revoke_command}` and issue it again"
+                )
+        if not _try_reload_on_member(options):
+            log("the members learn this within an hour; `sudo zkboot reload` on one of them tells all at once")
+    else:
+        client_certificates.require_certificate_exists(store, settings.cluster, options.name)
+        confirm_with_cluster_name(options, settings, f"revokes the certificate {options.name} for good")
+        client_certificates.revoke_certificate(store, settings, options.name)
+        plain_text_note = (
+            "" if settings.zookeeper.tls == "required" else '; without zookeeper.tls = "required", clients need no certificate'
+        )
+        if not _try_reload_on_member(options):
+            raise UnknownFact(
+                f"the revocation of {options.name} is stored, but the members may still accept its certificate",
+                f"run `zkboot reload --cluster {settings.cluster}`, or `sudo zkboot reload` on a member, until it succeeds",
+            )
+        log(f"the certificate {options.name} is revoked; its open connections last until `zkboot restart`{plain_text_note}")
+    return EXIT_DONE
+
+
+@command(HelpGroup.REPAIR, "zkboot reload", on_member=MemberExecution(SsmDocument.OPERATE))
+def reload(options: Namespace) -> int:
+    """Make all members read the CAs and client certificates now, and not within an hour."""
+    from zkboot.operator import client_certificates
+
+    settings = load_command_settings(options)
+    client_certificates.trigger_certificate_reload(build_world(settings), settings)
+    make_logger(options)("the members read the certificates within a minute")
+    return EXIT_DONE
+
+
+def _try_reload_on_member(options: Namespace) -> bool:
+    """Run `zkboot reload` on a member of --cluster, and return whether that worked."""
+    from zkboot.cli import request_sender
+
+    assert reload.on_member is not None
+    argv = ["reload", "--json"] if options.json else ["reload"]
+    try:
+        return (
+            request_sender.run_command_on_member(Namespace(**vars(options), instance=None), argv, reload.on_member) == EXIT_DONE
+        )
+    except ZkbootError:
+        return False

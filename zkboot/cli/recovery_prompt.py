@@ -1,0 +1,99 @@
+"""The checks before `reseed`, `restore` or `create` prompts for confirmation: whether it is possible, and what data is lost."""
+
+from argparse import Namespace
+
+from zkboot.backup.repository import BackupRepository
+from zkboot.backup.restore_source import parse_restore_source
+from zkboot.errors import UnknownFact, ZkbootError
+from zkboot.loop.cycle import plan_cycle
+from zkboot.model import ClusterRecord, GenerationState, Observation
+from zkboot.operator import preconditions
+from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.data_loss import backup_is_lossless
+from zkboot.restore.plans import RestorePlan
+from zkboot.settings.keys import Settings
+from zkboot.stream import point_in_time, search
+from zkboot.world import World
+
+ZXID_COUNTER_MASK = (1 << 32) - 1  # the part of a zxid that counts within its epoch
+SESSIONS_END_MESSAGE = "all sessions end"
+
+
+def check_preconditions_before_prompt(options: Namespace, world: World, settings: Settings) -> None:
+    """Raise CommandRefused now if the command would refuse after the prompt. The command repeats these checks, and has more."""
+    if not _is_already_confirmed(options, settings):
+        _refuse_if_paused_or_serving(world, settings, _try_observe_cluster(world, settings), options.replace_live)
+
+
+def _is_already_confirmed(options: Namespace, settings: Settings) -> bool:
+    """Whether the operator has confirmed already, so that no prompt will appear."""
+    if operator := getattr(options, "operator", None):
+        return bool(operator.agreed)
+    return bool(options.confirm == settings.cluster)
+
+
+def _try_observe_cluster(world: World, settings: Settings) -> Observation | None:
+    """Observe the cluster, or return None if nothing is known.
+
+    The operator is then asked all the same, and the command decides.
+    """
+    try:
+        return plan_cycle(world, settings).observation
+    except UnknownFact:
+        return None
+
+
+def _refuse_if_paused_or_serving(world: World, settings: Settings, observation: Observation | None, replace_live: bool) -> None:
+    if observation is None or not isinstance(observation.record, ClusterRecord):
+        return
+    preconditions.require_not_paused(world, settings)
+    is_repeated = (
+        observation.record.intent is not None or observation.record.state is GenerationState.RESTORING
+    )  # the command may be typed again
+    if replace_live or is_repeated:
+        return
+    if serving := preconditions.explain_why_ensemble_may_serve(observation, observation.record):
+        raise preconditions.CommandRefused(f"{serving}: nothing was done. To replace it anyway, add --replace-live")
+
+
+def describe_restore_effect(
+    options: Namespace, world: World, repository: BackupRepository, settings: Settings, restore_plan: RestorePlan
+) -> str:
+    """Describe the effect of a restore, and which data is lost by it. Raises CommandRefused."""
+    if not restore_plan.cluster_has_record or (_is_already_confirmed(options, settings) and not options.dry_run):
+        return restore_plan.effect_description
+    observation = _try_observe_cluster(world, settings)
+    if not options.dry_run:
+        _refuse_if_paused_or_serving(world, settings, observation, options.replace_live)
+    if observation is None or not isinstance(observation.record, ClusterRecord):
+        return f"{restore_plan.effect_description}. It is unknown how many later transactions are lost; {SESSIONS_END_MESSAGE}"
+    if (
+        parse_restore_source(restore_plan.source).stream_cluster_id or restore_plan.manifest.cluster_id
+    ) != observation.record.cluster_id:
+        return f"{restore_plan.effect_description}. All present data leaves the ensemble, and {SESSIONS_END_MESSAGE}"
+    if _is_provably_lossless(world, observation, restore_plan):
+        return f"{restore_plan.effect_description}. No write is lost"
+    return f"{restore_plan.effect_description}. {_describe_lost_transactions(repository, observation.record.cluster_id, restore_plan.last_zxid)}, and {SESSIONS_END_MESSAGE}"
+
+
+def _is_provably_lossless(world: World, observation: Observation, restore_plan: RestorePlan) -> bool:
+    try:
+        return backup_is_lossless(ClusterView(observation), world.backups.describe_backup(restore_plan.source))
+    except UnknownFact:
+        return False
+
+
+def _describe_lost_transactions(repository: BackupRepository, cluster_id: str, last_zxid: int) -> str:
+    """Describe the transactions after `last_zxid`. Their count is a lower bound, because the bucket may lack the newest ones."""
+    try:
+        end = search.find_restore_chain(repository, point_in_time.LATEST, cluster_id, allow_failed_drill=True)
+        spans = end.stream.find_spans_between(last_zxid, end.last_zxid) if last_zxid < end.last_zxid else []
+    except ZkbootError as error:
+        return f"All later transactions leave the ensemble (their number is unknown: {error.problem})"
+    if spans is None:
+        return "All transactions of the present history since then leave the ensemble"
+    # A span that ends at counter 0 is the jump to a new epoch, and holds no transactions.
+    count = sum(span.last_zxid - span.after_zxid for span in spans if span.last_zxid & ZXID_COUNTER_MASK)
+    if not count:
+        return "Writes that have not reached the bucket leave the ensemble"
+    return f"At least {count:,} later {'transaction leaves' if count == 1 else 'transactions leave'} the ensemble"

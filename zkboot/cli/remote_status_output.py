@@ -1,0 +1,186 @@
+"""The output of `zkboot status --cluster` and `zkboot clusters`, as text and as JSON."""
+
+import json
+from typing import Any
+
+from zkboot.cli.command_hints import NO_REWRITING, HintRewriter
+from zkboot.cli.json_schema import to_json_value
+from zkboot.errors import UnknownFact, ZkbootError
+from zkboot.model import Action
+from zkboot.policy import data_loss
+from zkboot.remote import cluster_health
+from zkboot.remote.cluster_facts import ClusterFacts, GroupInstance
+from zkboot.remote.cluster_list import ClusterSummary
+from zkboot.remote.instance_problems import find_failing_launches, find_problems_not_covered_by
+from zkboot.text import escape_unprintable, format_duration, format_table
+
+WARNINGS_BY_METRIC = {  # a warning is shown if its metric is above 0
+    "Impaired": "a server is stuck, was just restarted for that, or its tree differs",
+    "DrillFailed": "the last test restore failed",
+    "Moved": "this cluster's data goes on elsewhere, or it is a rehearsal; see docs/disaster-recovery.md#the-old-region-returns",
+    "ZoneMajority": "the loss of one zone would end the quorum",
+    "StreamStalled": "a voter does not send its transactions to the bucket",
+    "SlowFailover": "a member cannot set timing.silence_limit, so it notices a dead host late",
+    "DnsFailure": "the DNS records cannot be updated",
+}
+ACTION_DESCRIPTIONS: dict[str, str] = {  # for the routine actions whose names do not explain themselves
+    Action.COMPLETE_LAUNCH_HOOK: "go into service",
+    Action.COMPLETE_TERMINATION_HOOK: "accept its termination",
+    Action.PROVE_QUORUM: "test the quorum",
+    Action.SET_CREATED: "complete the generation",
+    Action.STOP_FOR_INTENT: "stop for a command",
+}
+
+
+def format_status_text(facts: ClusterFacts, hints: HintRewriter = NO_REWRITING) -> str:
+    document = _build_status_document(facts, hints)
+    lines = [
+        f"cluster {facts.cluster}: "
+        + (f"generation {facts.record.generation}, {facts.record.state}" if facts.record else "no record yet")
+    ]
+    if facts.record and facts.record.origin:
+        lines.append(data_loss.describe_data_losses(facts.record))
+    if facts.members:
+        keys = ("instance", "zone", "lifecycle", "server", "zkboot", "behind", "connections")
+        rows = [
+            (
+                *(_format_cell(member_fields[key]) for key in keys),
+                _describe_action(member_fields["action"]),
+                _format_time_ago(member_fields["age"]),
+            )
+            for member_fields in document["members"]
+        ]
+        lines += format_table([(*keys[:-1], "clients", "zkboot does", "reported"), *rows], "  ")
+    lines += [f"image: {version}" for version in document["versions"]]
+    lines.append(f"age of the newest backup: {_format_age(document['backup_age'])}")
+    if facts.pause:
+        lines.append(f"{facts.pause}: no node changes the ensemble by itself; `zkboot resume` ends this")
+    if document["changes"]:
+        lines.append(f"under way: {'; '.join(document['changes'])}")
+    for metric, warning in WARNINGS_BY_METRIC.items():
+        if senders := [member.id for member in facts.members if member.metrics.get(metric)]:
+            lines.append(f"WARNING: {warning}; `zkboot status --instance {senders[0]}` has the details")
+    problems = _collect_problems(facts)
+    lines += [escape_unprintable(holdup.problem) for holdup in find_problems_not_covered_by(facts, problems)]
+    lines += [_format_problem(problem, hints) for problem in problems]
+    serving = f"{sum(member.serves for member in facts.members)} of {facts.desired} instances are known to serve"
+    suffix = "" if document["tolerance"] is None else f"; {document['tolerance']} more may fail"
+    if document["health"] is cluster_health.Health.UNKNOWN:
+        suffix = "; no fresh metrics of a leader are known: see `zkboot logs`, or ask a member: `zkboot status --live`"
+    if failing := find_failing_launches(facts):
+        suffix += f"; not coming into service: {', '.join(failing)}"
+    return escape_unprintable(hints.rewrite_text("\n".join([*lines, f"{document['health']}: {serving}{suffix}"])), "\n")
+
+
+def _format_problem(problem: ZkbootError, hints: HintRewriter) -> str:
+    """Format a problem. A halt gets a line for each of the operator's choices."""
+    if not isinstance(problem, cluster_health.MemberHalted) or not problem.choices:
+        return hints.rewrite_text(escape_unprintable(str(problem)))
+    cause, _, advice = str(problem).partition("; ".join(problem.choices))
+    return hints.rewrite_text(
+        "\n  - ".join(map(escape_unprintable, (cause.rstrip(), *problem.choices))) + escape_unprintable(advice)
+    )
+
+
+def _collect_problems(facts: ClusterFacts) -> list[ZkbootError]:
+    obstacles = {
+        error.next_step: error for error in cluster_health.find_rollout_blockers(facts)
+    }  # all members report the same halt
+    instance_problems = (problem for problem in find_problems_not_covered_by(facts, list(obstacles.values())) if problem.serious)
+    blocked = (UnknownFact(problem.problem, problem.next_step) for problem in instance_problems)
+    auth = (UnknownFact(f"WARNING: {problem}") for problem in cluster_health.describe_auth_problems(facts))
+    return [
+        *obstacles.values(),
+        *blocked,
+        *auth,
+        *(UnknownFact(f"some facts are missing: {failure}") for failure in facts.failed_calls),
+    ]
+
+
+def format_status_json(facts: ClusterFacts, hints: HintRewriter = NO_REWRITING) -> str:
+    return json.dumps(_build_status_document(facts, hints))
+
+
+def _build_status_document(facts: ClusterFacts, hints: HintRewriter) -> dict[str, Any]:
+    ensemble = cluster_health.derive_ensemble_metrics(facts)
+    return {
+        "cluster": facts.cluster,
+        "health": cluster_health.assess_cluster_health(facts),
+        "tolerance": _round_or_none(ensemble.get("Tolerance")) if ensemble.get("Quorum") else None,
+        "desired": facts.desired,
+        "generation": facts.record.generation if facts.record else None,
+        "origin": to_json_value(facts.record.origin) if facts.record else None,
+        "losses": to_json_value(facts.record.losses) if facts.record else [],
+        "backup_age": _round_or_none(ensemble["BackupAge"]),
+        "paused_for": round(facts.pause.seconds_left) if facts.pause else None,
+        "versions": list(facts.versions),
+        "changes": list(cluster_health.describe_changes_in_progress(facts)),
+        "problems": [hints.rewrite_error(error).json_fields for error in _collect_problems(facts)],
+        "members": [_build_member_document(member, facts.now) for member in facts.members],
+    }
+
+
+def _build_member_document(member: GroupInstance, now: float) -> dict[str, Any]:
+    metrics = member.metrics
+    return {
+        "instance": member.id,
+        "zone": member.zone,
+        "lifecycle": member.lifecycle,
+        "outdated": member.outdated,
+        "server": _describe_server_state(member),
+        "zkboot": metrics.get("Version"),
+        "behind": _round_or_none(metrics.get("ZxidLag")),
+        "connections": _round_or_none(metrics.get("Connections")),
+        "action": metrics.get("Decision"),
+        "age": max(round(now - metrics["Time"]), 0) if metrics else None,
+    }
+
+
+def _describe_server_state(member: GroupInstance) -> str | None:
+    if member.serves:
+        return "leads" if "Tolerance" in member.metrics else "serves"  # only the leader publishes Tolerance
+    return "silent" if member.metrics else None
+
+
+def format_clusters_text(summaries: list[ClusterSummary]) -> str:
+    rows = [
+        (
+            summary.name,
+            summary.health,
+            _format_cell(summary.tolerance),
+            f"{summary.in_service} of {summary.desired}",
+            "; ".join(summary.versions),
+            _format_age(summary.backup_age),
+            "; ".join(summary.changes),
+        )
+        for summary in summaries
+    ]
+    lines = format_table([("cluster", "health", "tolerance", "in service", "version", "backup age", "under way"), *rows])
+    return escape_unprintable("\n".join(lines), "\n") if summaries else "there is no cluster in this region and account"
+
+
+def format_clusters_json(summaries: list[ClusterSummary]) -> str:
+    keys = ("health", "tolerance", "in_service", "desired", "versions", "backup_age", "changes")
+    return "\n".join(
+        json.dumps({"cluster": summary.name, **{key: getattr(summary, key) for key in keys}}) for summary in summaries
+    )
+
+
+def _round_or_none(number: float | None) -> int | None:
+    return None if number is None else round(number)
+
+
+def _format_cell(value: object) -> str:
+    return "?" if value is None else str(value)
+
+
+def _describe_action(action: object) -> str:
+    return ACTION_DESCRIPTIONS.get(_format_cell(action), _format_cell(action))
+
+
+def _format_time_ago(seconds: float | None) -> str:
+    return "?" if seconds is None else f"{format_duration(seconds)} ago"
+
+
+def _format_age(seconds: float | None) -> str:
+    return "unknown" if seconds is None else format_duration(seconds)

@@ -1,0 +1,149 @@
+"""The operator's end of a command with --cluster that a member must execute. `request_handler` is the member's end."""
+
+import json
+import sys
+import time
+from argparse import Namespace
+from collections.abc import Callable
+from functools import partial
+from uuid import uuid4
+
+from zkboot.aws.s3_store import S3Store
+from zkboot.cli.command import MemberExecution, SsmDocument
+from zkboot.cli.command_hints import make_hint_rewriter
+from zkboot.cli.command_support import confirm_with_cluster_name, load_command_settings, report_nothing_done_on_signal
+from zkboot.errors import EXIT_DONE, UnknownFact, UsageError, ZkbootError
+from zkboot.loop import cycle_log
+from zkboot.record import store as records
+from zkboot.remote import member_selection, run_command
+from zkboot.remote.cluster_facts import ClusterFacts, GroupInstance, add_launch_details, gather_facts_for_command
+from zkboot.remote.command_progress import ProgressReader
+from zkboot.remote.instance_problems import find_instance_problems
+from zkboot.remote.request import QUESTION_PREFIX, REQUEST_TTL_SECONDS, CommandResult, ConfirmationQuestion, Request
+from zkboot.remote.run_command import IMAGE_TOO_OLD_MESSAGE, RequestUndeliverable
+from zkboot.settings.keys import Settings
+from zkboot.text import escape_unprintable, quote_for_shell
+
+MAX_MEMBERS_TRIED = 3
+
+
+def run_command_on_member(options: Namespace, argv: list[str], member_execution: MemberExecution) -> int:
+    """Let a member run the command line, show its confirmation prompt on this machine, and return the member's exit code."""
+    argv = strip_routing_options(argv)
+    hints = make_hint_rewriter(options)
+    member_execution.require_allowed_flags(argv)
+    log = cycle_log.DeduplicatingLogger(sys.stderr, cycle_log.format_json_line if options.json else cycle_log.format_text_line)
+    with report_nothing_done_on_signal():
+        settings = load_command_settings(options)
+        facts = gather_facts_for_command(
+            settings, choose_member=options.instance is None, record_required=member_execution.document is not SsmDocument.LOOK
+        )
+        clock_skew = facts.now - time.time()
+        for failure in facts.failed_calls:
+            log(f"going on, although this is unknown: {failure}")
+        if options.command in ("plan", "status") and options.instance is None:  # the member that answers knows only of itself
+            for problem in find_instance_problems(add_launch_details(settings, facts)):
+                log(hints.rewrite_text(escape_unprintable(problem.problem)))
+        members = _select_candidate_members(options, settings, facts)[:MAX_MEMBERS_TRIED]
+        caller = run_command.fetch_caller_arn(settings)
+    generation = facts.record.generation if facts.record else 0
+
+    def run_on(member: GroupInstance, plan: str = "", before: str = "") -> tuple[int, str]:
+        if member.metrics and "Version" not in member.metrics:
+            raise RequestUndeliverable(IMAGE_TOO_OLD_MESSAGE.format(member.id))
+        now = time.time() + clock_skew
+        rewrite = partial(hints.rewrite_output, origin_instance=member.id)
+        request = Request(uuid4().hex, int(now) + REQUEST_TTL_SECONDS, generation, argv, plan, before, caller)
+        progress_reader = ProgressReader(
+            settings, member.id, request, now, lambda line: print(rewrite(line), file=sys.stderr, flush=True)
+        )
+
+        def on_wait(sentence: str) -> None:
+            if not options.json:
+                progress_reader.show_new_lines()
+            log(sentence)
+
+        answer = run_command.send_request_and_wait(settings, member_execution.document, member.id, request, on_wait)
+        return answer.exit_code, _print_answer(_drop_lines_already_shown(answer, progress_reader.shown_lines), rewrite)
+
+    member = members[0]
+    try:
+        member, (exit_code, question_json) = _try_members_in_order(
+            members, run_on, member_execution.document is SsmDocument.LOOK, log
+        )
+        if not question_json:
+            return exit_code
+        question = ConfirmationQuestion(**json.loads(question_json.splitlines()[0]))
+        effect = f"on {member.id} {question.effect}"
+        if options.confirm or not sys.stdin.isatty():
+            log(f"`zkboot {options.command}` {effect}")
+        confirm_with_cluster_name(options, settings, effect)
+        return run_on(member, question.plan, question.before)[0]
+    except RequestUndeliverable as error:
+        manual_advice = f"log in to {member.id} and type: sudo zkboot {' '.join(map(quote_for_shell, argv))}"
+        raise RequestUndeliverable(f"nothing was done, because {error}", manual_advice) from error
+
+
+def _try_members_in_order(
+    members: list[GroupInstance], run_on: Callable[[GroupInstance], tuple[int, str]], read_only: bool, log: Callable[[str], None]
+) -> tuple[GroupInstance, tuple[int, str]]:
+    """Run the command on one member after the other, and return the first member that answers, with its result.
+
+    After a member that may have received the command, no other member is tried, unless the command is `read_only`. If no member
+    answers, the first member's error is raised.
+    """
+    failures: list[ZkbootError] = []
+    for member in members:
+        if failures:
+            log(f"trying {member.id}, because {failures[-1].problem}")
+        try:
+            return member, run_on(member)
+        except (RequestUndeliverable, UnknownFact) as error:
+            if isinstance(error, UnknownFact) and (error.is_permanent or not read_only):
+                raise
+            failures.append(error)
+    raise failures[0]
+
+
+def _drop_lines_already_shown(answer: CommandResult, shown: list[str]) -> CommandResult:
+    """Drop the lines that the terminal has already shown as progress. A file or a pipe gets the whole output."""
+    if not (sys.stdout.isatty() and sys.stderr.isatty()):
+        return answer
+    lines = answer.output.splitlines(keepends=True)
+    return answer._replace(output="".join(line for line in lines if escape_unprintable(line.rstrip("\n")) not in shown))
+
+
+def _print_answer(answer: CommandResult, rewrite: Callable[[str], str]) -> str:
+    """Print the member's output and errors. Return the member's confirmation question as JSON, or "" if there is none."""
+    errors, _, question = answer.errors.partition(QUESTION_PREFIX) if answer.exit_code == EXIT_DONE else (answer.errors, "", "")
+    print(rewrite(answer.output), end="", flush=True)
+    sys.stderr.write(rewrite(errors))
+    return question
+
+
+def strip_routing_options(argv: list[str]) -> list[str]:
+    """Return the command line without the options that say where the command runs."""
+    kept = []
+    words = iter(argv)
+    for word in words:
+        if word.partition("=")[0] not in ("--cluster", "--region", "--instance", "--live"):
+            kept.append(word)
+        elif "=" not in word and word != "--live":
+            next(words, "")
+    return kept
+
+
+def _select_candidate_members(options: Namespace, settings: Settings, facts: ClusterFacts) -> list[GroupInstance]:
+    """Return the members that may execute the command, the most suitable first."""
+    instance_id = options.instance
+    if instance_id is None and options.command == "leave":
+        raise UsageError("it is not known which member shall leave", "name it with --instance")
+    if instance_id is None and options.command == "reseed" and not (options.abort or (facts.record and facts.record.intent)):
+        instance_id = member_selection.find_instance_with_newest_data(
+            facts, records.read_reports(S3Store(settings), settings.cluster)
+        )
+    return (
+        member_selection.rank_members_for_command(facts)
+        if instance_id is None
+        else [member_selection.find_member_by_id_prefix(facts, instance_id)]
+    )

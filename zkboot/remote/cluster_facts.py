@@ -1,0 +1,357 @@
+"""The facts about a cluster that are visible from outside: its groups, its record, and the metrics that members log each minute.
+
+Times are seconds since 1970 by AWS's clock, never by this machine's clock.
+"""
+
+import json
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager, nullcontext, suppress
+from typing import Any, NamedTuple
+
+from zkboot.aws.auto_scaling import format_template_id_and_version
+from zkboot.aws.cloudwatch_logs import LogGroup
+from zkboot.aws.imds import OBSERVER_GROUP_SUFFIX
+from zkboot.aws.s3_store import S3Store
+from zkboot.aws.session import get_shared_clients, translate_aws_errors
+from zkboot.errors import UnknownFact
+from zkboot.loop import pause
+from zkboot.loop.pause import Pause
+from zkboot.model import ClusterRecord
+from zkboot.monitoring.logs.journal import METRICS_STREAM
+from zkboot.record import store as records
+from zkboot.remote import discovery
+from zkboot.remote.health_reasons import UnhealthyReason, parse_reason_from_metrics
+from zkboot.settings.keys import Aws, Settings
+from zkboot.text import escape_unprintable
+from zkboot.tls import stage_selection
+from zkboot.tls.status import TlsStatus
+from zkboot.tls.tls_stages import STAGE_BY_TLS_SETTING
+
+MAX_METRICS_AGE_SECONDS = 180.0  # older metrics count as unknown, unless timing.recover_interval is longer than a minute
+FIRST_LOG_TIMEOUT_SECONDS = 600.0  # this long after its launch, an instance that reaches AWS has sent a log message
+CONSOLE_CHECK_DELAY_SECONDS = 60.0  # this long after its launch, the console of an instance without metrics is read
+# A line of zkboot among the console's, after the prefix of the kernel or cloud-init: a log message, or an error.
+ZKBOOT_CONSOLE_LINE_PATTERN = re.compile(r"(?:^|\]: )((?:\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ|zkboot:) [^\r\n]+)", re.MULTILINE)
+CONSOLE_LINES_QUOTED = 2  # a boot that has failed ends with the cause, and then a line about recovery
+
+
+class GroupInstance(NamedTuple):
+    """An instance in one of the cluster's Auto Scaling groups."""
+
+    id: str
+    zone: str
+    lifecycle: str
+    outdated: bool = False  # the instance was not launched from the group's present launch template
+    observer: bool = False  # the instance is in the observers' group
+    metrics: Mapping[str, Any] = {}  # the newest metrics, with "Time"; empty unless they are fresh
+    reasons: tuple[UnhealthyReason, ...] = ()  # why it was not healthy, for each of its fresh metrics, the newest last
+    state: str = "unknown"  # as EC2 says, such as running
+    group: str = ""  # the group's name
+    image: str = ""  # the AMI's id, if EC2 has reported it
+    console_summary: str = ""  # set only if the instance is launching, and its metrics are overdue
+
+    @property
+    def is_launching(self) -> bool:
+        return self.lifecycle.startswith("Pending")
+
+    @property
+    def serves(self) -> bool:
+        return "Znodes" in self.metrics and self.metrics.get("Quorum") == 1
+
+
+class ScalingActivity(NamedTuple):
+    """A launch or a termination by Auto Scaling. `time` is the activity's end, or its start while it lasts."""
+
+    description: str
+    status: str
+    message: str
+    time: float
+
+
+class InstanceRefresh(NamedTuple):
+    """The newest instance refresh of a group."""
+
+    status: str
+    percent: int
+    reason: str
+    began: float
+
+
+class ClusterFacts(NamedTuple):
+    cluster: str
+    now: float
+    desired: int
+    members: tuple[GroupInstance, ...]
+    record: ClusterRecord | None = None
+    pause: Pause | None = None
+    refreshes: tuple[InstanceRefresh, ...] = ()
+    activities: tuple[ScalingActivity, ...] = ()  # the newest first
+    instances_without_logs: tuple[str, ...] = ()  # instances that are launching for long, and have never sent a log message
+    tls_stages_left: int = 0  # how often the servers must still restart until they use TLS as the settings ask
+    tls_holdouts: tuple[str, ...] = ()  # members that will not do that by themselves
+    record_written_at: float = 0.0  # when the record was last written
+    az_rebalance_enabled: bool = True  # Auto Scaling may move instances of the voters' group to other zones
+    versions: tuple[str, ...] = ()  # of the members' images
+    failed_calls: tuple[str, ...] = ()  # the calls that have failed, and whose facts are missing here
+
+    def seconds_since_launch(self, member: GroupInstance) -> float:
+        """Return the seconds since the launch of an instance that is not in service yet, or 0 for any other instance."""
+        launch = next((activity for activity in self.activities if member.id in activity.description), None)
+        return self.now - launch.time if launch and member.is_launching else 0.0
+
+
+class BestEffortCalls:
+    """A context for AWS calls that a command can do without. It swallows their errors, and keeps the reasons in `failures`.
+
+    If `strict` is set, a permanent error is raised all the same.
+    """
+
+    def __init__(self, strict: bool) -> None:
+        self.failures: list[str] = []
+        self._strict = strict
+
+    @contextmanager
+    def __call__(self) -> Iterator[None]:
+        try:
+            yield
+        except UnknownFact as error:
+            if self._strict and error.is_permanent:
+                raise
+            self.failures.append(error.problem)
+
+
+def gather_facts_for_command(settings: Settings, choose_member: bool, record_required: bool) -> ClusterFacts:
+    """Gather the few facts that are needed to send a command to a member. Raises UnknownFact, UsageError.
+
+    The group is always needed, and the record if `record_required` is set. EC2 and the metrics only help to choose a member.
+    """
+    groups, now = discovery.find_auto_scaling_groups(settings.aws, settings.cluster)
+    members = list(list_group_instances(groups[settings.cluster]))
+    best_effort = BestEffortCalls(strict=False)
+    record = None
+    if choose_member:
+        members = _load_living_instances(settings, members, now, best_effort)
+    with nullcontext() if record_required else best_effort():
+        record, _ = records.read_record(S3Store(settings), settings.cluster) or (None, "")
+    desired = sum(group["DesiredCapacity"] for group in groups[settings.cluster])
+    return ClusterFacts(settings.cluster, now, desired, tuple(sorted(members)), record, failed_calls=tuple(best_effort.failures))
+
+
+def add_launch_details(settings: Settings, facts: ClusterFacts) -> ClusterFacts:
+    """Add the scaling activities and the console summaries of new instances that have sent no metrics."""
+    groups = sorted({member.group for member in facts.members if member.is_launching and not member.metrics})
+    with suppress(UnknownFact):  # the command does not depend on the activities
+        facts = facts._replace(
+            activities=tuple(activity for group in groups for activity in _fetch_scaling_activities(settings, group))
+        )
+    return _add_console_summaries(settings.aws, facts)
+
+
+def gather_cluster_facts(settings: Settings) -> ClusterFacts:
+    """Gather all facts about the cluster. Raises UnknownFact, and UsageError if there is no such cluster."""
+    cluster = settings.cluster
+    store = S3Store(settings)
+    logs = LogGroup(settings.aws, settings.aws.log_group)
+    groups, now = discovery.find_auto_scaling_groups(settings.aws, cluster)
+    group_names = [group["AutoScalingGroupName"] for group in groups[cluster]]
+    best_effort = BestEffortCalls(strict=True)
+    members = {
+        member.id: member
+        for member in _load_living_instances(settings, list(list_group_instances(groups[cluster])), now, best_effort)
+    }
+    record, _ = records.read_record(store, cluster) or (None, "")
+    levels = (
+        {server_id: claim.tls for server_id, claim in record.members.items() if claim.instance_id in members} if record else {}
+    )
+    tls = TlsStatus(levels, stage_selection.resolve_tls_setting(settings.zookeeper, levels.values()), None)
+    reports = records.read_reports(store, cluster) if tls.remaining_rolling_restarts else {}
+    facts = ClusterFacts(
+        cluster,
+        now,
+        desired=sum(group["DesiredCapacity"] for group in groups[cluster]),
+        members=tuple(sorted(members.values())),
+        record=record,
+        pause=pause.read_pause(store, cluster),
+        refreshes=tuple(refresh for name in group_names for refresh in _fetch_newest_refresh(settings, name)),
+        activities=_fetch_activities_newest_first(settings, group_names),
+        tls_stages_left=tls.remaining_rolling_restarts,
+        tls_holdouts=tuple(
+            instance_id
+            for instance_id, report in reports.items()
+            if instance_id in members and report.desired_tls_stage != STAGE_BY_TLS_SETTING[tls.desired_mode]
+        ),
+        az_rebalance_enabled=not any(
+            process["ProcessName"] == "AZRebalance" and not group["AutoScalingGroupName"].endswith(OBSERVER_GROUP_SUFFIX)
+            for group in groups[cluster]
+            for process in group.get("SuspendedProcesses", ())
+        ),
+        record_written_at=max((entry.modified for entry in store.list(records.record_key(cluster))), default=0.0),
+    )
+    facts = _add_console_summaries(settings.aws, facts)
+    overdue = (
+        member
+        for member in facts.members
+        if not member.metrics and facts.seconds_since_launch(member) > FIRST_LOG_TIMEOUT_SECONDS
+    )
+    with best_effort():
+        without_logs = []
+        for instance in overdue:
+            launched_ms = int((now - facts.seconds_since_launch(instance)) * 1000)
+            if not any(logs.read_events(launched_ms, None, instance.id)):
+                without_logs.append(instance.id)
+        facts = facts._replace(instances_without_logs=tuple(without_logs))
+    images = {member.image for member in facts.members if member.image}
+    versions = fetch_image_versions(
+        settings.aws, images, BestEffortCalls(strict=False)
+    )  # if the call fails, the images' ids are shown instead
+    return facts._replace(versions=tuple(sorted(map(versions.__getitem__, images))), failed_calls=tuple(best_effort.failures))
+
+
+def _fetch_activities_newest_first(settings: Settings, group_names: Sequence[str]) -> tuple[ScalingActivity, ...]:
+    activities = (activity for name in group_names for activity in _fetch_scaling_activities(settings, name))
+    return tuple(sorted(activities, key=lambda activity: -activity.time))
+
+
+def _add_console_summaries(aws: Aws, facts: ClusterFacts) -> ClusterFacts:
+    def with_console(member: GroupInstance) -> GroupInstance:
+        is_overdue = not member.metrics and facts.seconds_since_launch(member) > CONSOLE_CHECK_DELAY_SECONDS
+        return member._replace(console_summary=_summarize_console(aws, member.id)) if is_overdue else member
+
+    return facts._replace(members=tuple(map(with_console, facts.members)))
+
+
+def _summarize_console(aws: Aws, instance: str) -> str:
+    """Quote zkboot's last lines on the instance's console, or say why there are none."""
+    try:
+        with translate_aws_errors("ec2:GetConsoleOutput", instance):
+            output = (
+                get_shared_clients(aws).get_client("ec2").get_console_output(InstanceId=instance, Latest=True).get("Output", "")
+            )
+    except UnknownFact as error:
+        return f"the cause is unknown, because its console cannot be read ({error.problem})"
+    if lines := ZKBOOT_CONSOLE_LINE_PATTERN.findall(output)[-CONSOLE_LINES_QUOTED:]:
+        return f"its console ends with: {escape_unprintable(' | '.join(lines))}"
+    return "the cause is unknown, because its console has no line of zkboot"
+
+
+def list_group_instances(groups: Sequence[Any]) -> Iterator[GroupInstance]:
+    for group in groups:
+        group_template = format_template_id_and_version(group)
+        name = group["AutoScalingGroupName"]
+        observer = name.endswith(OBSERVER_GROUP_SUFFIX)
+        for instance in group["Instances"]:
+            outdated = bool(group_template) and format_template_id_and_version(instance) != group_template
+            yield GroupInstance(
+                instance["InstanceId"], instance["AvailabilityZone"], instance["LifecycleState"], outdated, observer, group=name
+            )
+
+
+def _load_living_instances(
+    settings: Settings, members: list[GroupInstance], now: float, best_effort: BestEffortCalls
+) -> list[GroupInstance]:
+    """Return the instances that EC2 is not known to have terminated, with their metrics unless they have stopped.
+
+    A group notices only after minutes that an instance has ended, and then lists the instance until its termination hook has
+    ended.
+    """
+    instances = fetch_instance_states_and_images(settings.aws, [settings.cluster], members, best_effort)
+    metrics: dict[str, list[dict[str, Any]]] = {}
+    with best_effort():
+        since = now - max(MAX_METRICS_AGE_SECONDS, 3 * settings.timing.recover_interval)
+        metrics = _read_metrics_from_logs(LogGroup(settings.aws, settings.aws.log_group), since)
+    living = []
+    for member in members:
+        state, image = instances.get(member.id, ("unknown", ""))
+        own_metrics = metrics.get(member.id, []) if state in ("running", "unknown") else []
+        reasons = tuple(map(parse_reason_from_metrics, own_metrics))
+        if state != "terminated":
+            living.append(
+                member._replace(state=state, image=image, metrics=own_metrics[-1] if own_metrics else {}, reasons=reasons)
+            )
+    return living
+
+
+def fetch_instance_states_and_images(
+    aws: Aws, clusters: list[str], members: Sequence[GroupInstance], best_effort: BestEffortCalls
+) -> dict[str, tuple[str, str]]:
+    """Return the state and the image of each instance that EC2 lists. An empty `clusters` stands for all clusters.
+
+    While a zone is disrupted, EC2 answers only calls that name instances of other zones ("DescribeInstances" in its API
+    reference). So after a failure, each zone is asked separately.
+    """
+
+    def describe_instances(subject: str, **parameters: object) -> dict[str, tuple[str, str]]:
+        with translate_aws_errors("ec2:DescribeInstances", subject):
+            pages = get_shared_clients(aws).get_client("ec2").get_paginator("describe_instances").paginate(**parameters)
+            rows = pages.search("Reservations[].Instances[].[InstanceId, State.Name, ImageId]")
+            return {instance: (state, image) for instance, state, image in rows}
+
+    tag_filter = (
+        {"Name": f"tag:{discovery.CLUSTER_TAG}", "Values": clusters}
+        if clusters
+        else {"Name": "tag-key", "Values": [discovery.CLUSTER_TAG]}
+    )
+    with best_effort():
+        try:
+            return describe_instances(aws.region, Filters=[tag_filter])
+        except UnknownFact as error:
+            if error.is_permanent or not members:
+                raise
+        by_zones: dict[str, tuple[str, str]] = {}
+        for zone in sorted({member.zone for member in members}):
+            with best_effort():
+                by_zones |= describe_instances(zone, InstanceIds=[member.id for member in members if member.zone == zone])
+        return by_zones
+    return {}
+
+
+def fetch_image_versions(aws: Aws, images: set[str], best_effort: BestEffortCalls) -> dict[str, str]:
+    """Return, for each image, a text with its versions of zkboot, ZooKeeper and Java, and its id.
+
+    The versions are tags, which only the image's owner sees.
+    """
+    descriptions = {image: image for image in images}
+    with best_effort(), translate_aws_errors("ec2:DescribeImages", aws.region):
+        filters = [{"Name": "tag-key", "Values": ["zkboot:version"]}]
+        for image in get_shared_clients(aws).get_client("ec2").describe_images(Owners=["self"], Filters=filters)["Images"]:
+            tags = discovery.parse_tags(image)
+            image_id = image["ImageId"]
+            parts = f"ZooKeeper {tags.get('zkboot:zookeeper', '?')}, Java {tags.get('zkboot:java', '?')}, {image_id}"
+            descriptions[image_id] = f"{tags['zkboot:version']} ({parts})"
+    return descriptions
+
+
+def _read_metrics_from_logs(logs: LogGroup, since: float) -> dict[str, list[dict[str, Any]]]:
+    """Return the metrics that each instance has logged, the newest last."""
+    metrics: dict[str, list[dict[str, Any]]] = {}
+    for event in logs.read_events(int(since * 1000), None, "", filter_pattern='"CloudWatchMetrics"'):
+        instance, _, unit = event.stream.partition("/")
+        with suppress(ValueError, TypeError):  # any program on the instance can write into its journal
+            if unit == METRICS_STREAM:
+                metrics.setdefault(instance, []).append(json.loads(event.message) | {"Time": event.timestamp_ms / 1000})
+    return metrics
+
+
+def _fetch_newest_refresh(settings: Settings, group: str) -> Iterator[InstanceRefresh]:
+    with translate_aws_errors("autoscaling:DescribeInstanceRefreshes", group):
+        answer = (
+            get_shared_clients(settings.aws)
+            .get_client("autoscaling")
+            .describe_instance_refreshes(AutoScalingGroupName=group, MaxRecords=1)
+        )
+        for refresh in answer["InstanceRefreshes"][:1]:
+            began = refresh["StartTime"].timestamp() if "StartTime" in refresh else float("inf")  # the refresh is still pending
+            yield InstanceRefresh(refresh["Status"], refresh.get("PercentageComplete", 0), refresh.get("StatusReason", ""), began)
+
+
+def _fetch_scaling_activities(settings: Settings, group: str) -> Iterator[ScalingActivity]:
+    with translate_aws_errors("autoscaling:DescribeScalingActivities", group):
+        answer = (
+            get_shared_clients(settings.aws).get_client("autoscaling").describe_scaling_activities(AutoScalingGroupName=group)
+        )
+        for activity in answer["Activities"]:
+            time = activity.get("EndTime", activity["StartTime"]).timestamp()
+            yield ScalingActivity(
+                activity.get("Description", ""), activity["StatusCode"], activity.get("StatusMessage", "").rstrip(". "), time
+            )

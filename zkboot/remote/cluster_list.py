@@ -1,0 +1,92 @@
+"""`zkboot clusters`: the list of all clusters of a region. No call is for a single cluster, so a hundred need only five calls."""
+
+from itertools import product
+from typing import NamedTuple
+
+from zkboot.aws.session import get_shared_clients, translate_aws_errors
+from zkboot.monitoring.metrics import CLUSTER_DIMENSION, NAMESPACE
+from zkboot.remote import cluster_health, discovery
+from zkboot.remote.cluster_facts import (
+    MAX_METRICS_AGE_SECONDS,
+    BestEffortCalls,
+    fetch_image_versions,
+    fetch_instance_states_and_images,
+    list_group_instances,
+)
+from zkboot.settings.keys import Aws
+
+# The CloudWatch statistic that combines the values of all members in one minute.
+STATISTIC_BY_METRIC = {
+    "Quorum": "Maximum",
+    "Tolerance": "Minimum",
+    "Voters": "Maximum",
+    "Halted": "Maximum",
+    "BackupAge": "Minimum",
+}
+STATISTIC_BY_METRIC |= {"RestartDue": "Maximum"}
+MAX_QUERIES_PER_CALL = 500  # in one GetMetricData
+
+
+class ClusterSummary(NamedTuple):
+    name: str
+    health: cluster_health.Health
+    tolerance: int | None
+    in_service: int
+    desired: int
+    versions: tuple[str, ...]  # of the instances' images
+    backup_age: float | None  # seconds
+    changes: tuple[str, ...]
+
+
+def list_region_clusters(aws: Aws) -> tuple[list[ClusterSummary], list[str]]:
+    """Return a summary of each cluster, and the reasons why some of their versions are unknown."""
+    groups, now = discovery.find_auto_scaling_groups(aws)
+    metrics = _fetch_fresh_metrics(aws, list(groups), now)
+    best_effort = BestEffortCalls(strict=True)
+    instances = fetch_instance_states_and_images(
+        aws, [], [member for cluster_groups in groups.values() for member in list_group_instances(cluster_groups)], best_effort
+    )
+    versions = fetch_image_versions(aws, {image for _, image in instances.values()}, best_effort)
+    summaries = []
+    for name, cluster_groups in sorted(groups.items()):
+        members = list(list_group_instances(cluster_groups))
+        desired = sum(group["DesiredCapacity"] for group in cluster_groups)
+        cluster_metrics = metrics[name]
+        in_service = sum(member.lifecycle == "InService" for member in members)
+        health = cluster_health.classify_health(cluster_metrics, desired, in_service)
+        tolerance = (
+            int(cluster_metrics["Tolerance"]) if "Tolerance" in cluster_metrics and cluster_metrics.get("Quorum") else None
+        )
+        images = tuple(sorted({versions[instances[member.id][1]] for member in members if member.id in instances}))
+        changes = tuple(cluster_health.describe_pending_scaling(members, desired))
+        if "RestartDue" in cluster_metrics:
+            changes += ("rolling restart",)
+        summaries.append(
+            ClusterSummary(name, health, tolerance, in_service, desired, images, cluster_metrics.get("BackupAge"), changes)
+        )
+    return summaries, best_effort.failures
+
+
+def _fetch_fresh_metrics(aws: Aws, names: list[str], now: float) -> dict[str, dict[str, float]]:
+    """Return the newest value of each fresh metric, for each cluster.
+
+    The newest minute may still lack the values of some members. So a halt also counts from the minute before.
+    """
+    metrics_by_query_id = {f"m{number}": pair for number, pair in enumerate(product(names, STATISTIC_BY_METRIC))}
+    queries = []
+    for key, (name, metric) in metrics_by_query_id.items():
+        metric_spec = {"Namespace": NAMESPACE, "MetricName": metric, "Dimensions": [{"Name": CLUSTER_DIMENSION, "Value": name}]}
+        queries.append({"Id": key, "MetricStat": {"Metric": metric_spec, "Period": 60, "Stat": STATISTIC_BY_METRIC[metric]}})
+    values: dict[str, dict[str, float]] = {name: {} for name in names}
+    with translate_aws_errors("cloudwatch:GetMetricData", aws.region):
+        paginator = get_shared_clients(aws).get_client("cloudwatch").get_paginator("get_metric_data")
+        for offset in range(0, len(queries), MAX_QUERIES_PER_CALL):
+            batch = queries[offset : offset + MAX_QUERIES_PER_CALL]
+            start = int(now - MAX_METRICS_AGE_SECONDS) // 60 * 60 + 60  # AWS would round it down
+            pages = paginator.paginate(
+                MetricDataQueries=batch, StartTime=start, EndTime=int(now) + 60, ScanBy="TimestampDescending"
+            )
+            for result in pages.search("MetricDataResults[?Values]"):
+                name, metric = metrics_by_query_id[result["Id"]]
+                values[name].setdefault(metric, max(result["Values"][: 2 if metric == "Halted" else 1]))
+    return values

@@ -1,0 +1,55 @@
+"""`zkboot status --wait`: the wait until a change of the cluster is done, or cannot succeed."""
+
+import time
+from collections.abc import Callable
+
+from zkboot.errors import Halted, UnknownFact
+from zkboot.remote import cluster_health
+from zkboot.remote.cluster_facts import ClusterFacts
+from zkboot.remote.instance_problems import find_problems_not_covered_by
+from zkboot.text import format_duration
+
+POLL_INTERVAL_SECONDS = 10.0
+CONFIRMING_MESSAGE = "all seems done, and is checked once more"
+FAILED_LAUNCH_LOOKBACK_SECONDS = 120.0  # a launch that failed this shortly before the wait counts: the apply has caused it
+LAUNCH_REFUSAL_GRACE_SECONDS = 300.0  # a new instance profile or a lack of capacity takes a minute or two
+MAX_PROBLEMS_SHOWN = 3  # in one line; `zkboot status` shows all
+
+
+def wait_until_settled(gather_facts: Callable[[], ClusterFacts], log: Callable[[str], None], timeout: float) -> ClusterFacts:
+    """Return the facts once all changes are done. Raises the blocker's error, or UnknownFact after `timeout` seconds.
+
+    Only two polls in a row with the same outcome end the wait. AWS shows a change a moment late, and tries another zone after a
+    failed launch.
+    """
+    facts = gather_facts()
+    deadline = time.monotonic() + timeout
+    time_limits = (facts.now - FAILED_LAUNCH_LOOKBACK_SECONDS, facts.now, LAUNCH_REFUSAL_GRACE_SECONDS)
+    while True:
+        blockers = list(cluster_health.find_rollout_blockers(facts))[:1]
+        causes = ["halted" if isinstance(error, Halted) else error.problem for error in blockers]
+        causes += [problem.problem for problem in find_problems_not_covered_by(facts, blockers)[:MAX_PROBLEMS_SHOWN]]
+        unmet = cluster_health.list_unmet_wait_conditions(facts)
+        pause_note = [str(facts.pause)] if facts.pause and unmet else []
+        remaining = "; ".join([*unmet, *pause_note, *causes]) or CONFIRMING_MESSAGE
+        if time.monotonic() >= deadline:
+            launching = [member.id for member in facts.members if member.is_launching][:MAX_PROBLEMS_SHOWN]
+            logs = [f"`zkboot logs --instance {instance}` shows what {instance} does" for instance in launching]
+            next_step = "; ".join([*logs, "wait again, or raise --timeout"])
+            raise UnknownFact(f"cluster {facts.cluster} is not done after {format_duration(timeout)}: {remaining}", next_step)
+        log(f"waiting: {remaining}")
+        time.sleep(POLL_INTERVAL_SECONDS)
+        try:
+            previous_facts = facts
+            facts = gather_facts()
+        except UnknownFact as error:
+            if error.is_permanent:
+                raise
+            log(f"waiting: {error}")
+            continue
+        if not cluster_health.list_unmet_wait_conditions(previous_facts) and not cluster_health.list_unmet_wait_conditions(facts):
+            return facts
+        if any(cluster_health.find_rollout_blockers(previous_facts, *time_limits)):
+            blocker = next(cluster_health.find_rollout_blockers(facts, *time_limits), None)
+            if blocker:
+                raise blocker
