@@ -71,9 +71,9 @@ def pytest_xdist_make_scheduler(config: Any, log: Any) -> ByWhatIsShared:
 
 
 def pytest_sessionstart() -> None:
-    from tests.lab.isolation import forget_aws_settings  # only here, so that pytest can rewrite the lab's assertions
+    from tests.lab.isolation import clear_aws_environment  # only here, so that pytest can rewrite the lab's assertions
 
-    forget_aws_settings()
+    clear_aws_environment()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -101,9 +101,9 @@ def pytest_runtest_makereport(item: pytest.Item) -> Any:
     """After a failure, say the last words of the lab's machines, and keep a copy of their folders."""
     report = yield
     if report.failed:
-        from tests.lab.kept import scenes
+        from tests.lab.failure_artifacts import active_collectors
 
-        report.sections += [("the lab", scene.left()) for scene in scenes]
+        report.sections += [("the lab", scene.left()) for scene in active_collectors]
     refuse_skip(report, item.config)
     return report
 

@@ -20,7 +20,7 @@ EXCLUDED = {
 }
 
 
-class File(NamedTuple):
+class FileProperties(NamedTuple):
     """The properties of a file that must be the same. `content` is a hash, a link's target, or empty."""
 
     mode: int
@@ -30,9 +30,9 @@ class File(NamedTuple):
     content: str
 
 
-def differences(one: Path, other: Path) -> list[str]:
+def image_differences(first_image: Path, second_image: Path) -> list[str]:
     """Return a line for each file that differs between the images and is not excluded."""
-    first, second = dict(files(one)), dict(files(other))
+    first, second = dict(scan_files(first_image)), dict(scan_files(second_image))
     return [
         f"{path}: {first.get(path, 'absent')} / {second.get(path, 'absent')}"
         for path in sorted(first.keys() | second.keys())
@@ -40,28 +40,28 @@ def differences(one: Path, other: Path) -> list[str]:
     ]
 
 
-def files(root: Path) -> Iterator[tuple[str, File]]:
+def scan_files(root: Path) -> Iterator[tuple[str, FileProperties]]:
     for folder, folders, names in os.walk(root):
         for name in (*folders, *names):
             path = Path(folder, name)
-            found = path.lstat()
+            status = path.lstat()
             size, content = 0, ""
-            if stat.S_ISREG(found.st_mode):
-                size, content = found.st_size, hashlib.sha256(path.read_bytes()).hexdigest()
-            elif stat.S_ISLNK(found.st_mode):
+            if stat.S_ISREG(status.st_mode):
+                size, content = status.st_size, hashlib.sha256(path.read_bytes()).hexdigest()
+            elif stat.S_ISLNK(status.st_mode):
                 content = os.readlink(path)
-            yield str(path.relative_to(root)), File(found.st_mode, found.st_uid, found.st_gid, size, content)
+            yield str(path.relative_to(root)), FileProperties(status.st_mode, status.st_uid, status.st_gid, size, content)
 
 
 def main(arguments: list[str]) -> int:
     if len(arguments) != 2:
         print(__doc__, file=sys.stderr)
         return 2
-    found = differences(*map(Path, arguments))
-    print("\n".join(found) or "the same but for what is excluded:")
+    lines = image_differences(*map(Path, arguments))
+    print("\n".join(lines) or "the same but for what is excluded:")
     for pattern, reason in EXCLUDED.items():
         print(f"  not compared: {pattern} ({reason})")
-    return 1 if found else 0
+    return 1 if lines else 0
 
 
 if __name__ == "__main__":

@@ -10,7 +10,7 @@ import pytest
 
 from tests.lab.errors import NotPossibleHere
 from tests.lab.full.ec2 import Image
-from tests.lab.full.image import ensure
+from tests.lab.full.image import ensure_image
 from tests.lab.isolation import download
 from tests.lab.machines import CHECKOUT
 
@@ -23,7 +23,7 @@ def golden() -> Image:
         why = (done.stderr.strip().splitlines() or ["tests/setup/lab failed without a word"])[-1]
         pytest.skip(f"SKIPPED, NOT PROVED: {why}")
     try:
-        return ensure(print)
+        return ensure_image(print)
     except NotPossibleHere as error:
         pytest.skip(f"SKIPPED, NOT PROVED: {error}")
 

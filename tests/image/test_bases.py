@@ -12,16 +12,16 @@ import pytest
 from tests.image.full.conftest import FRESH
 from tests.lab.errors import LabError
 from tests.lab.full import hardened, image
-from tests.lab.full.base import BASES, PLAIN, cache
-from tests.lab.full.check import play
+from tests.lab.full.base import BASES, DEFAULT_BASE, cache_dir
+from tests.lab.full.check import run_check_in_region
 from tests.lab.full.ec2 import Image
 from tests.lab.full.machine import FullMachine
-from tests.lab.full.proxy import Proxy
+from tests.lab.full.proxy import AptProxy
 from tests.lab.full.region import FullRegion
 from tests.lab.group import Group
 from tests.lab.isolation import download
-from tests.lab.programs import ROOT, need, run
-from tests.lab.story import every_write_kept, serves_again
+from tests.lab.programs import ROOT, require_program, run_program
+from tests.lab.scenario_helpers import assert_no_write_lost, wait_serving_after_restart
 from tests.tools.aws_check.stack import CHECKS
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(3600)]
@@ -40,7 +40,7 @@ def serving(region: FullRegion, size: int) -> tuple[Group, FullMachine]:
     """Launch an ensemble, write to it, and return it with one of its members."""
     timing = {"start_limit": 60, "silence_limit": 1.5}  # the lab's short tick would switch the second off
     zk = region.group(size, settings={"zookeeper": {"metrics_port": METRICS}, "timing": timing})
-    with every_write_kept(zk):
+    with assert_no_write_lost(zk):
         zk.wait_serving(size, FRESH)
     zk.wait_until(lambda: all(machine.said("finished at") for machine in zk.living), "cloud-init has ended", FRESH)
     member = zk.living[0]
@@ -63,7 +63,7 @@ class TestHardened:
     @pytest.fixture(scope="class")
     @classmethod
     def booted(cls) -> Iterator[FullRegion]:
-        with FullRegion(image.ensure(print, chosen=BASES["hardened"])) as region:
+        with FullRegion(image.ensure_image(print, chosen=BASES["hardened"])) as region:
             yield region
 
     @pytest.fixture(scope="class")
@@ -84,10 +84,10 @@ class TestHardened:
         assert answers(member, METRICS)
 
     def test_the_manual_names_each_rule_of_cis_that_only_a_member_fails(self, booted: FullRegion, member: FullMachine) -> None:
-        source = Image("company-base", image.COMPANY, tuple(map(Path, member.layers[:-1])), {})
+        source = Image("company-base", image.COMPANY_ACCOUNT, tuple(map(Path, member.layers[:-1])), {})
         with ThreadPoolExecutor() as pool:
             of_member = pool.submit(scanned, member)
-            before, after = scanned(hardened.launch(booted, source)), of_member.result()
+            before, after = scanned(hardened.launch_instance(booted, source)), of_member.result()
         for results in (before, after):
             print({result: list(results.values()).count(result) for result in sorted(set(results.values()))})
         print("the base fails", [rule for rule, result in before.items() if result == "fail"])
@@ -101,7 +101,7 @@ class TestHardened:
 
     def test_a_new_member_reaches_the_others_before_its_server_starts(self, booted: FullRegion, member: FullMachine) -> None:
         (zk,) = booted.groups.values()
-        with every_write_kept(zk):
+        with assert_no_write_lost(zk):
             zk.scale(4)
             zk.wait_serving(4, FRESH)
 
@@ -116,21 +116,21 @@ class TestHardened:
         zk.wait_until(watched, "the connections to the leader are watched", FRESH)
         before = member.server_pid
         member.reboot()
-        serves_again(zk, member, before)
+        wait_serving_after_restart(zk, member, before)
         zk.wait_until(watched, "the new connections are watched", FRESH)
         assert "watch for silent hosts" not in member.run("journalctl", "--unit=zkboot-recover", "--priority=warning").stdout
 
 
 def test_debian_12_serves_and_firewalld_is_opened() -> None:
     """Debian 12 has the systemd of Amazon Linux 2023, and firewalld is the firewall of that family."""
-    with FullRegion(image.ensure(print, chosen=BASES["debian-12"])) as region:
+    with FullRegion(image.ensure_image(print, chosen=BASES["debian-12"])) as region:
         zk, member = serving(region, 3)
         assert 'version "17.' in member.run("java", "-version").stdout
         assert (
             member.run("systemctl", "list-units", "--failed", "--plain", "--no-legend", "zk*", "zookeeper*", "cloud*").stdout
             == ""
         )
-        with Proxy(f"{region.network.PREFIX}.0.2", cache() / "packages") as proxy:
+        with AptProxy(f"{region.network.PREFIX}.0.2", cache_dir() / "packages") as proxy:
             install = "apt-get -qq update; apt-get -qq install --no-install-recommends firewalld netbase"
             done = member.run("env", f"http_proxy={proxy.url}", "sh", "-ec", install, timeout=900)
         assert done.returncode == 0, done.stdout
@@ -145,12 +145,21 @@ def test_debian_12_serves_and_firewalld_is_opened() -> None:
 
 def signature(folder: Path) -> dict[str, str]:
     """Sign the lab's tarball with a new key, and return Packer's variables for it. The lab's other builds check no signature."""
-    gpg = (need("gpg"), "--homedir", folder, "--batch", "--quiet", "--armor", "--pinentry-mode=loopback", "--passphrase=")
-    run(*gpg, "--quick-generate-key", "release@example", "ed25519", "sign", "never")
-    run(*gpg, "--output", folder / "tarball.asc", "--detach-sign", image.distribution())
-    run(*gpg, "--output", folder / "KEYS", "--export")
-    (key,) = re.findall(r"(?m)^fpr:+(\w{40}):", run(*gpg, "--list-keys", "--with-colons").stdout)
-    run("gpgconf", "--homedir", folder, "--kill", "all")
+    gpg = (
+        require_program("gpg"),
+        "--homedir",
+        folder,
+        "--batch",
+        "--quiet",
+        "--armor",
+        "--pinentry-mode=loopback",
+        "--passphrase=",
+    )
+    run_program(*gpg, "--quick-generate-key", "release@example", "ed25519", "sign", "never")
+    run_program(*gpg, "--output", folder / "tarball.asc", "--detach-sign", image.zookeeper_tarball())
+    run_program(*gpg, "--output", folder / "KEYS", "--export")
+    (key,) = re.findall(r"(?m)^fpr:+(\w{40}):", run_program(*gpg, "--list-keys", "--with-colons").stdout)
+    run_program("gpgconf", "--homedir", folder, "--kill", "all")
     return {"zookeeper_signature": f"{folder}/tarball.asc", "zookeeper_keys": f"{folder}/KEYS", "zookeeper_key": key}
 
 
@@ -158,16 +167,20 @@ def test_no_image_is_made_if_a_script_of_the_operator_breaks_the_server(tmp_path
     for name, script in {"before": "! command -v java", "after": "chmod 0700 /opt/zookeeper/lib"}.items():
         (tmp_path / name).mkdir()
         (tmp_path / name / f"{name}.sh").write_text(script)
-    source, signed = image.source_of(PLAIN, print), signature(tmp_path)
+    source, signed = image.source_image(DEFAULT_BASE, print), signature(tmp_path)
     told: list[str] = []
-    with FullRegion() as region, image.building(region, source, print) as chosen:
+    with FullRegion() as region, image.packer_build_flags(region, source, print) as chosen:
         ec2 = region.client("ec2")
         (subnet,) = ec2.describe_subnets(SubnetIds=[region.subnet()])["Subnets"]
         group = ec2.create_security_group(GroupName="builders", Description="ours", VpcId=subnet["VpcId"])["GroupId"]
         ec2.authorize_security_group_ingress(GroupId=group, IpProtocol="tcp", FromPort=22, ToPort=22, CidrIp="10.0.0.0/8")
         own = {"scripts_before": f"{tmp_path}/before", "scripts": f"{tmp_path}/after", "security_group_ids": f'["{group}"]'}
         with pytest.raises(LabError):
-            image.call(["packer/build", *chosen, *image.words(own | signed)], image.environment(region), told.append)
+            image.run_and_log(
+                ["packer/build", *chosen, *image.packer_variable_flags(own | signed)],
+                image.packer_environment(region),
+                told.append,
+            )
         assert ec2.describe_images(Filters=[{"Name": "name", "Values": ["zkboot-*"]}])["Images"] == []
     said = "\n".join(told)
     assert re.search(
@@ -181,7 +194,7 @@ def test_no_image_is_made_if_a_script_of_the_operator_breaks_the_server(tmp_path
 def test_a_wrong_login_user_ends_the_build_without_the_long_wait_for_ssh(tmp_path: Path) -> None:
     told: list[str] = []
     with pytest.raises(LabError):
-        image.build(image.source_of(PLAIN, print), tmp_path, told.append, "-var", "ssh_username=nobody-here")
+        image.build(image.source_image(DEFAULT_BASE, print), tmp_path, told.append, "-var", "ssh_username=nobody-here")
     assert "unable to authenticate" in "\n".join(told), told
 
 
@@ -191,13 +204,13 @@ def test_the_base_of_the_check_in_aws_chooses_the_source_and_the_login_user(tmp_
     (tmp_path / "layer/etc/cloud/cloud.cfg.d/96_user.cfg").write_text("system_info: {default_user: {name: ec2-user}}\n")
     (tmp_path / "before").mkdir()
     (tmp_path / "before/who.sh").write_text('echo "logged in as $SUDO_USER"; exit 1')
-    debian, earlier = image.source_of(PLAIN, print), set(CHECKS.glob("*.log"))
-    with FullRegion() as region, image.building(region, debian, print) as chosen:
+    debian, earlier = image.source_image(DEFAULT_BASE, print), set(CHECKS.glob("*.log"))
+    with FullRegion() as region, image.packer_build_flags(region, debian, print) as chosen:
         amazon = region.register(
             Image("al2023-ami-2023.9-kernel-6.12-x86_64", "amazon", (*debian.layers, tmp_path / "layer"), {})
         )
         packer = shlex.join([*chosen, "-var", f"scripts_before={tmp_path}/before"])
-        assert play(region, ["--base=amazon", "--only=kill", f"--packer={packer}"]) == 1
+        assert run_check_in_region(region, ["--base=amazon", "--only=kill", f"--packer={packer}"]) == 1
     (log,) = set(CHECKS.glob("*.log")) - earlier
     assert re.search(f"Found Image ID: {amazon}.*logged in as ec2-user", log.read_text(), re.DOTALL), log.read_text()
     assert "- The image: packer build ended with 1" in log.with_suffix(".md").read_text()

@@ -10,11 +10,11 @@ from typing import Any
 import pytest
 
 from packer.provision.bill_of_materials import packages
-from tests.lab.cache import CACHE
+from tests.lab.cache import CACHE_DIR
 from tests.lab.full.ec2 import Image
 from tests.lab.full.image import MANIFEST
 from tests.lab.isolation import download
-from tests.lab.programs import PACKER, ROOT, inside
+from tests.lab.programs import PACKER, ROOT, run_in_image
 
 BILL = "usr/share/zkboot/image.cdx.json"
 VALIDATE = """
@@ -34,7 +34,7 @@ def listed(image: Path, kind: str) -> list[dict[str, Any]]:
 
 
 def test_it_has_each_package_jar_and_wheel(image: Path) -> None:
-    installed = inside(image, "dpkg-query", "--show", "--showformat=${db:Status-Status} ${Package} ${Version}\n").stdout
+    installed = run_in_image(image, "dpkg-query", "--show", "--showformat=${db:Status-Status} ${Package} ${Version}\n").stdout
     assert {(one["name"], one["version"]) for one in listed(image, "deb")} == set(
         re.findall(r"(?m)^installed (\S+) (\S+)", installed)
     )
@@ -65,6 +65,6 @@ def test_the_epoch_of_an_rpm_is_a_qualifier() -> None:
 
 @pytest.mark.long
 def test_the_validator_of_cyclonedx_accepts_it(image: Path) -> None:
-    uv = (Path(sys.executable).with_name("uv"), "--cache-dir", CACHE / "uv", "run", "--quiet", "--no-project")
+    uv = (Path(sys.executable).with_name("uv"), "--cache-dir", CACHE_DIR / "uv", "run", "--quiet", "--no-project")
     done = download([*uv, "--with", "cyclonedx-python-lib[json-validation]>=11,<12", "python", "-c", VALIDATE, image / BILL])
     assert done.returncode == 0, done.stdout + done.stderr

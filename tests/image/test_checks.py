@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.lab.full.ec2 import Image
-from tests.lab.programs import PACKER, need, run
+from tests.lab.programs import PACKER, require_program, run_program
 
 # The checks end at the package archive, which apt cannot ask here. The base gets this machine's nft with its libraries.
 IN_THE_BASE = """
@@ -35,12 +35,12 @@ Check = Callable[..., str]
 @pytest.fixture
 def refusal(golden: Image, tmp_path: Path) -> Check:
     """Return a function that changes the base, checks it, and returns the output."""
-    need("nft")
+    require_program("nft")
 
     def check(change: str = ":", rules: str = "") -> str:
         variables = {"PATH": os.environ["PATH"], "JAVA_VERSION": "21", "CHECK_FIREWALL": "true"}
         arguments = (golden.layers[0], tmp_path, PACKER, change, rules)
-        done = run("unshare", "--mount", "--net", "sh", "-ec", IN_THE_BASE, *arguments, env=variables)
+        done = run_program("unshare", "--mount", "--net", "sh", "-ec", IN_THE_BASE, *arguments, env=variables)
         assert done.returncode == 1, done.stdout
         return done.stdout
 

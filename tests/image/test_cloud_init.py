@@ -6,21 +6,25 @@ from typing import Any
 
 import pytest
 
-from tests.image.cloudinit.examples import SMALL, every_key, odd
-from tests.lab.programs import PACKER, inside, run
-from tests.lab.user_data import user_data
+from tests.image.cloudinit.examples import MINIMAL_SETTINGS, hard_to_quote_settings, settings_with_every_key
+from tests.lab.programs import PACKER, run_in_image, run_program
+from tests.lab.user_data import render_user_data
 
 CHECK = 'printf %s "$1" >/tmp/user-data; cloud-init schema --config-file /tmp/user-data'
 
 
-@pytest.mark.parametrize("settings", [SMALL, odd(), every_key()], ids=["small", "odd", "every key"])
+@pytest.mark.parametrize(
+    "settings", [MINIMAL_SETTINGS, hard_to_quote_settings(), settings_with_every_key()], ids=["small", "odd", "every key"]
+)
 def test_it_is_valid(settings: dict[str, Any], image: Path) -> None:
-    done = inside(image, "sh", "-euc", CHECK, "sh", user_data(settings))
+    done = run_in_image(image, "sh", "-euc", CHECK, "sh", render_user_data(settings))
     assert done.returncode == 0 and "Valid" in done.stdout, done.stdout
 
 
 def test_what_it_does_not_know_it_refuses(image: Path) -> None:
-    done = inside(image, "sh", "-euc", CHECK, "sh", user_data(SMALL).replace("runcmd:", "runcmd: 7\nother:"))
+    done = run_in_image(
+        image, "sh", "-euc", CHECK, "sh", render_user_data(MINIMAL_SETTINGS).replace("runcmd:", "runcmd: 7\nother:")
+    )
     assert done.returncode != 0, done.stdout
 
 
@@ -31,7 +35,7 @@ def test_only_a_first_boot_that_ended_before_the_sync_is_repeated(synced: bool, 
     def before(unit: str) -> None:
         (script,) = re.findall(r"/bin/sh -ec '(.*)'", (PACKER / f"files/{unit}.conf").read_text())
         here = script.replace("$$", "$").replace("/var/lib/cloud", ".")
-        assert run("sh", "-ec", f"sync() {{ :; }}; {here}", cwd=tmp_path).returncode == 0
+        assert run_program("sh", "-ec", f"sync() {{ :; }}; {here}", cwd=tmp_path).returncode == 0
 
     before("cloud-init-local")
     for folder in ("data", "instances/i-0a1/sem"):

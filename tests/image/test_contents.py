@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab.programs import PACKER, ROOT, inside, run
+from tests.lab.programs import PACKER, ROOT, run_in_image, run_program
 
 ZOOKEEPER = 480  # user and group id; fixed, because a data volume outlives an image
 # Path: mode, owner.
@@ -108,15 +108,15 @@ def test_the_versions_are_those_that_it_says(image: Path) -> None:
     assert f'"{said["ZOOKEEPER_VERSION"]}"' in pinned
     assert os.readlink(image / "opt/zookeeper") == f"zookeeper-{said['ZOOKEEPER_VERSION']}"
     assert (image / f"opt/zookeeper/lib/zookeeper-{said['ZOOKEEPER_VERSION']}.jar").exists()
-    assert inside(image, "zkboot", "version").stdout == f"zkboot {said['ZKBOOT_VERSION']}\n"
-    assert f'openjdk version "{said["JAVA_VERSION"]}.' in inside(image, "java", "-version").stdout
+    assert run_in_image(image, "zkboot", "version").stdout == f"zkboot {said['ZKBOOT_VERSION']}\n"
+    assert f'openjdk version "{said["JAVA_VERSION"]}.' in run_in_image(image, "java", "-version").stdout
     assert 'VERSION_ID="13"' in (image / "etc/os-release").read_text()
 
 
 def test_each_jar_is_the_one_that_is_pinned(image: Path) -> None:
     """The lab's image uses Maven's jars. Apache's tarball also has other jars, and its own pinned checksum."""
     pinned = dict(reversed(line.split()) for line in (PACKER / "zookeeper/SHA256SUMS").read_text().splitlines())
-    found = run("sh", "-c", f"cd {image}/opt/zookeeper/lib && sha256sum *").stdout.splitlines()
+    found = run_program("sh", "-c", f"cd {image}/opt/zookeeper/lib && sha256sum *").stdout.splitlines()
     assert {name: digest for digest, name in (line.split() for line in found)} == pinned
 
 
@@ -135,7 +135,7 @@ def test_the_class_data_archive_is_taken_by_the_server_that_zkboot_starts(image:
 
     With `auto`, the server only starts more slowly.
     """
-    said = inside(image, "/opt/zkboot/bin/python", "-c", TAKE_THE_ARCHIVE)
+    said = run_in_image(image, "/opt/zkboot/bin/python", "-c", TAKE_THE_ARCHIVE)
     assert "Invalid config" in said.stdout and "archive" not in said.stdout.lower(), said.stdout
 
 

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 import pytest
 
 from packer.provision import bill_of_materials
-from tests.lab.programs import need, run
+from tests.lab.programs import require_program, run_program
 
 pytestmark = pytest.mark.long
 
@@ -74,7 +74,9 @@ def trivy(bill: Path, system: tuple[str, str], advisories: Advisories) -> set[st
     )
     (folder / "db/metadata.json").write_text('{"Version": 2, "NextUpdate": "2099-01-01T00:00:00Z"}')
     offline = ("--skip-db-update", "--skip-java-db-update", "--offline-scan", "--skip-version-check", "--disable-telemetry")
-    done = run(need("trivy"), "sbom", *offline, f"--cache-dir={folder}", "--format=json", f"--output={folder}/found", bill)
+    done = run_program(
+        require_program("trivy"), "sbom", *offline, f"--cache-dir={folder}", "--format=json", f"--output={folder}/found", bill
+    )
     assert done.returncode == 0, done.stdout
     results = json.loads((folder / "found").read_text()).get("Results", ())
     return {one["VulnerabilityID"] for result in results for one in result.get("Vulnerabilities", ())}
@@ -90,7 +92,7 @@ def grype(bill: Path, system: tuple[str, str], advisories: Advisories) -> set[st
     with closing(sqlite3.connect(folder / "vulnerability.db")) as db, db:
         db.execute("CREATE TABLE db_metadata (build_timestamp datetime, model integer, revision integer, addition integer)")
         db.execute("INSERT INTO db_metadata VALUES ('2026-01-01 00:00:00+00:00', 6, 1, 0)")
-    done = run(need("grype"), "db", "import", folder / "vulnerability.db", env=env)
+    done = run_program(require_program("grype"), "db", "import", folder / "vulnerability.db", env=env)
     assert done.returncode == 0, done.stdout
     with closing(sqlite3.connect(folder / "db/6/vulnerability.db")) as db, db:
 
@@ -111,7 +113,7 @@ def grype(bill: Path, system: tuple[str, str], advisories: Advisories) -> set[st
                 advisory = add("vulnerability_handles", name=one, status="active", provider_id="test", blob_id=blob)
                 blob = add("blobs", value=json.dumps({"ranges": [{"version": {"type": kind, "constraint": f"< {fix}"}}]}))
                 add("affected_package_handles", vulnerability_id=advisory, blob_id=blob, **where)
-    done = run(need("grype"), f"sbom:{bill}", f"--output=json={folder}/found", env=env)
+    done = run_program(require_program("grype"), f"sbom:{bill}", f"--output=json={folder}/found", env=env)
     assert done.returncode == 0, done.stdout
     return {match["vulnerability"]["id"] for match in json.loads((folder / "found").read_text())["matches"]}
 

@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 
 from tests.lab.isolation import download
-from tests.lab.programs import PACKER, ROOT, need, run
+from tests.lab.programs import PACKER, ROOT, require_program, run_program
 
 PROVISION = PACKER / "provision"
 STEPS = sorted(PROVISION.glob("[0-9]*.sh"))
@@ -30,12 +30,12 @@ CHOSEN = {"TARBALL": "", "SHA512": "0" * 128, "SIGNATURE": "none", "KEYS": ""}
 
 
 def test_shellcheck_has_nothing_to_say() -> None:
-    done = run(need("shellcheck"), "--external-sources", "--source-path=SCRIPTDIR", *SHELL)
+    done = run_program(require_program("shellcheck"), "--external-sources", "--source-path=SCRIPTDIR", *SHELL)
     assert done.returncode == 0, done.stdout
 
 
 def test_they_are_formatted() -> None:
-    done = run(need("shfmt"), "-d", "-i", "4", *SHELL)
+    done = run_program(require_program("shfmt"), "-d", "-i", "4", *SHELL)
     assert done.returncode == 0, done.stdout
 
 
@@ -60,7 +60,7 @@ def test_each_family_defines_the_same_names_and_only_a_family_names_a_package_ma
 def test_a_step_that_fails_is_named_with_its_command(tmp_path: Path) -> None:
     script = tmp_path / "70-thing.sh"
     script.write_text('#!/usr/bin/env bash\n. "$IMAGE/provision/common.sh"\nstep "the third thing"\nls /nowhere/at/all\n')
-    done = run("bash", script, env={**os.environ, "IMAGE": str(PACKER)})
+    done = run_program("bash", script, env={**os.environ, "IMAGE": str(PACKER)})
     assert done.returncode != 0
     assert "image: FAILED: the third thing (70-thing.sh line 4: ls /nowhere/at/all)" in done.stdout
 
@@ -69,11 +69,13 @@ def test_the_operators_own_scripts_run_in_order_beside_their_files(tmp_path: Pat
     (tmp_path / "provision").symlink_to(PROVISION)
     own = tmp_path / "own"
     own.mkdir()
-    assert run(PROVISION / "70-own-scripts.sh", env={**os.environ, "IMAGE": str(tmp_path)}).returncode == 0, "there are none"
+    assert run_program(PROVISION / "70-own-scripts.sh", env={**os.environ, "IMAGE": str(tmp_path)}).returncode == 0, (
+        "there are none"
+    )
     (own / "20-second.sh").write_text("echo second >>told\nexit 3\n")
     (own / "10-first.sh").write_text("cat agent.conf >told\n")
     (own / "agent.conf").write_text("first\n")
-    done = run(PROVISION / "70-own-scripts.sh", env={**os.environ, "IMAGE": str(tmp_path)})
+    done = run_program(PROVISION / "70-own-scripts.sh", env={**os.environ, "IMAGE": str(tmp_path)})
     assert (own / "told").read_text() == "first\nsecond\n"
     assert done.returncode == 3 and "FAILED: your script 20-second.sh" in done.stdout
 
@@ -85,7 +87,7 @@ def test_a_tarball_that_is_not_the_pinned_one_is_not_unpacked(tmp_path: Path) ->
     tarball.write_bytes(b"something else")
     pinned, found = "0" * 128, hashlib.sha512(tarball.read_bytes()).hexdigest()
     told = {"IMAGE": str(tmp_path), "ZOOKEEPER_VERSION": "0.0.0-test", "ZOOKEEPER_SHA512": pinned}
-    done = run(PROVISION / "30-zookeeper.sh", env={**os.environ, **told})
+    done = run_program(PROVISION / "30-zookeeper.sh", env={**os.environ, **told})
     assert done.returncode == 1
     assert f"zookeeper_sha512 is {pinned}, the tarball's SHA-512 is {found}" in done.stdout
     assert "FAILED: the tarball's SHA-512" in done.stdout
@@ -96,7 +98,7 @@ def test_a_tarball_that_is_not_the_pinned_one_is_not_unpacked(tmp_path: Path) ->
 def signed(tmp_path: Path) -> dict[str, str]:
     """Make a file, its signature by the first of two new keys, both keys, and their fingerprints."""
     gpg = [
-        need("gpg"),
+        require_program("gpg"),
         "--homedir",
         str(tmp_path / "gpg"),
         "--batch",
@@ -108,14 +110,14 @@ def signed(tmp_path: Path) -> dict[str, str]:
     ]
     (tmp_path / "gpg").mkdir(mode=0o700)
     for name in ("one", "two"):
-        made = run(*gpg, "--quick-generate-key", f"{name}@example", "ed25519", "sign", "never")
+        made = run_program(*gpg, "--quick-generate-key", f"{name}@example", "ed25519", "sign", "never")
         assert made.returncode == 0, made.stdout
-    listed = run(*gpg, "--list-keys", "--with-colons").stdout
+    listed = run_program(*gpg, "--list-keys", "--with-colons").stdout
     one, two = re.findall(r"^fpr:+([0-9A-F]{40}):", listed, re.MULTILINE)
     (tmp_path / "file").write_text("content\n")
-    run(*gpg, "--armor", "--local-user", one, "--detach-sign", tmp_path / "file")
-    (tmp_path / "KEYS").write_text("a heading, as Apache's KEYS has many\n\n" + run(*gpg, "--armor", "--export").stdout)
-    run("gpgconf", "--homedir", tmp_path / "gpg", "--kill", "all")
+    run_program(*gpg, "--armor", "--local-user", one, "--detach-sign", tmp_path / "file")
+    (tmp_path / "KEYS").write_text("a heading, as Apache's KEYS has many\n\n" + run_program(*gpg, "--armor", "--export").stdout)
+    run_program("gpgconf", "--homedir", tmp_path / "gpg", "--kill", "all")
     return {
         "file": str(tmp_path / "file"),
         "signature": str(tmp_path / "file.asc"),
@@ -126,7 +128,7 @@ def signed(tmp_path: Path) -> dict[str, str]:
 
 
 def verify(signed: dict[str, str], fingerprint: str) -> "tuple[int, str]":
-    done = run(PROVISION / "verify-signature", signed["file"], signed["signature"], signed["keys"], fingerprint)
+    done = run_program(PROVISION / "verify-signature", signed["file"], signed["signature"], signed["keys"], fingerprint)
     return done.returncode, done.stdout
 
 
@@ -169,7 +171,7 @@ def test_a_missing_file_is_named_with_what_to_do(tmp_path: Path) -> None:
 
 
 def test_an_unreachable_url_is_named_with_what_to_do(tmp_path: Path) -> None:
-    need("curl")
+    require_program("curl")
     with socket.socket() as silent:  # it has a port, and does not listen
         silent.bind(("127.0.0.1", 0))
         url = f"http://127.0.0.1:{silent.getsockname()[1]}/z.tar.gz"
@@ -198,7 +200,7 @@ class Site:
 
 @pytest.fixture
 def site(tmp_path: Path) -> Iterator[Site]:
-    need("curl")
+    require_program("curl")
     folder = tmp_path / "site"
     folder.mkdir()
     with ThreadingHTTPServer(("127.0.0.1", 0), partial(SimpleHTTPRequestHandler, directory=str(folder))) as server:
@@ -251,7 +253,7 @@ def test_dnf_is_tried_again_a_few_times(tmp_path: Path, failures: int, code: int
     (tmp_path / "dnf").write_text(f'#!/bin/sh\necho >>"$0.calls"; [ "$(wc -l <"$0.calls")" -gt {failures} ]\n')
     (tmp_path / "dnf").chmod(0o755)
     script = f"set -eu; . {PROVISION}/families/amazon.sh; sleep() {{ :; }}; install_packages tar"
-    assert run("bash", "-c", script, env={"PATH": f"{tmp_path}:{os.environ['PATH']}"}).returncode == code
+    assert run_program("bash", "-c", script, env={"PATH": f"{tmp_path}:{os.environ['PATH']}"}).returncode == code
 
 
 @pytest.mark.parametrize("proxy_has_it", [True, False])
@@ -263,20 +265,20 @@ def test_the_agent_comes_through_the_proxy_or_else_directly(site: Site, proxy_ha
         (site.folder / url).parent.mkdir(parents=True)
         (site.folder / url).write_text("through the proxy")
     script = f'set -eu; . {PROVISION}/families/debian.sh; snap() {{ :; }}; apt() {{ cat "$2"; }}; install_agent 2>/dev/null'
-    done = run(
+    done = run_program(
         "bash", "-c", script, env={"PATH": os.environ["PATH"], "AGENT_URL": url, "http_proxy": site.url, "https_proxy": site.url}
     )
     assert (done.returncode, done.stdout) == (0, "through the proxy" if proxy_has_it else "directly")
 
 
 def fetch(folder: Path, **chosen: str) -> "subprocess.CompletedProcess[str]":
-    return run(PACKER / "fetch-tarball", folder, env={**os.environ, **CHOSEN, **chosen})
+    return run_program(PACKER / "fetch-tarball", folder, env={**os.environ, **CHOSEN, **chosen})
 
 
 def test_without_packer_the_build_says_what_to_install(tmp_path: Path) -> None:
     for name in ("bash", "dirname"):
-        (tmp_path / name).symlink_to(need(name))
-    done = run(PACKER / "build", env={**os.environ, "PATH": str(tmp_path)})
+        (tmp_path / name).symlink_to(require_program(name))
+    done = run_program(PACKER / "build", env={**os.environ, "PATH": str(tmp_path)})
     assert done.returncode == 1
     assert "Packer is missing, which builds the image: install Packer 1.14.0 or newer" in done.stdout
 
@@ -285,7 +287,7 @@ def test_an_old_packer_is_refused(tmp_path: Path) -> None:
     old = tmp_path / "packer"
     old.write_text("#!/bin/sh\necho Packer v1.6.6\n")
     old.chmod(0o755)
-    done = run(PACKER / "build", env={**os.environ, "PATH": f"{tmp_path}:{os.environ['PATH']}"})
+    done = run_program(PACKER / "build", env={**os.environ, "PATH": f"{tmp_path}:{os.environ['PATH']}"})
     assert done.returncode == 1
     assert "Packer 1.6.6 is too old: install 1.14.0 or newer" in done.stdout
 
@@ -299,7 +301,7 @@ def build(folder: Path, *arguments: str, **environment: str) -> "subprocess.Comp
         (packer / name).write_text(f"#!/bin/sh\n{script}\n")
         (packer / name).chmod(0o755)
     own = {"PATH": f"{packer}:{os.environ['PATH']}", "VENV": sys.prefix}
-    return run(packer / "build", *arguments, env={**os.environ, **own, **environment})
+    return run_program(packer / "build", *arguments, env={**os.environ, **own, **environment})
 
 
 def test_the_build_takes_each_option_of_packer(tmp_path: Path) -> None:

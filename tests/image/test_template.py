@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab.programs import PACKER, ROOT, need, run
+from tests.lab.programs import PACKER, ROOT, require_program, run_program
 
 SUBNET, IMAGE = "subnet-0123456789abcdef0", "ami-0123456789abcdef0"
 KEY = "arn:aws:kms:eu-central-1:123456789012:key/12345678-1234-1234-1234-123456789012"
@@ -99,17 +99,17 @@ FREE = {
 
 @pytest.fixture(scope="module")
 def packer() -> str:
-    path = need("packer")
-    has = run(path, "validate", PACKER)
+    path = require_program("packer")
+    has = run_program(path, "validate", PACKER)
     if "Unsupported Packer Core version" in has.stdout:
-        pytest.skip(f"{run(path, 'version').stdout.split()[1]} is too old a Packer: the template is NOT checked here")
+        pytest.skip(f"{run_program(path, 'version').stdout.split()[1]} is too old a Packer: the template is NOT checked here")
     if "Missing plugins" in has.stdout or "plugins install" in has.stdout:
         pytest.skip("Packer's amazon plugin is not installed (packer init packer): the template is NOT checked here")
     return path
 
 
 def test_it_is_formatted(packer: str) -> None:
-    done = run(packer, "fmt", "-check", "-diff", PACKER)
+    done = run_program(packer, "fmt", "-check", "-diff", PACKER)
     assert done.returncode == 0, done.stdout
 
 
@@ -125,12 +125,12 @@ def test_each_choice_is_valid(packer: str, choice: str, tmp_path: Path) -> None:
 )
 def test_it_is_built_where_terraform_looks_for_it(packer: str, told: dict[str, str], region: str) -> None:
     others = {name: value for name, value in os.environ.items() if name not in ("AWS_REGION", "AWS_DEFAULT_REGION")}
-    assert f'var.region: "{region}"' in run(packer, "inspect", PACKER, env=others | told).stdout
+    assert f'var.region: "{region}"' in run_program(packer, "inspect", PACKER, env=others | told).stdout
 
 
 @pytest.mark.parametrize(("region", "host"), [("eu-west-1", "amazonaws.com"), ("cn-north-1", "amazonaws.com.cn")])
 def test_the_agent_of_session_manager_is_fetched_in_its_region(packer: str, region: str, host: str) -> None:
-    told = run(packer, "inspect", PACKER, env={**os.environ, "AWS_REGION": region}).stdout
+    told = run_program(packer, "inspect", PACKER, env={**os.environ, "AWS_REGION": region}).stdout
     assert f"https://s3.{region}.{host}/amazon-ssm-{region}/latest/debian_amd64/amazon-ssm-agent.deb" in told
 
 
@@ -146,7 +146,7 @@ def test_the_builders_user_data_has_the_proxy_but_never_its_password(packer: str
     )
     script = base64.b64decode(asked.stdout).decode()
     assert (proxy in script, "secret" in script) == (used, False)
-    assert script.startswith("#!/bin/bash\n") and run("bash", "-n", "-c", script).returncode == 0
+    assert script.startswith("#!/bin/bash\n") and run_program("bash", "-n", "-c", script).returncode == 0
 
 
 def test_each_wrong_value_is_refused_by_name(packer: str, tmp_path: Path) -> None:
@@ -160,7 +160,7 @@ def test_the_build_refuses_a_misspelt_key(packer: str, tmp_path: Path) -> None:
     """Without it, the image would be of another base, or have another key. The endpoint is a closed port."""
     (tmp_path / "ours.pkrvars.hcl").write_text(f'source_ami_id = "{IMAGE}"\nroot_gib = 9\nkms_key_arn = "{KEY}"\n')
     given = ("-var-file", tmp_path / "ours.pkrvars.hcl", "-on-error=abort", "-var", "endpoint=http://127.0.0.1:1")
-    done = run(PACKER / "build", *given, env={**os.environ, "AWS_REGION": "eu-west-1", "VENV": sys.prefix})
+    done = run_program(PACKER / "build", *given, env={**os.environ, "AWS_REGION": "eu-west-1", "VENV": sys.prefix})
     assert done.returncode == 1
     assert "unknown keys: kms_key_arn, source_ami_id. Correct" in done.stdout and "Nothing was built" in done.stdout
 
@@ -200,4 +200,4 @@ def validate(packer: str, folder: Path, values: object) -> "subprocess.Completed
     """Run `packer validate` with the values in a file, as with `-var-file`."""
     file = folder / "values.pkrvars.json"
     file.write_text(json.dumps(values))
-    return run(packer, "validate", f"-var-file={file}", PACKER, env={**os.environ, "AWS_REGION": "eu-central-1"})
+    return run_program(packer, "validate", f"-var-file={file}", PACKER, env={**os.environ, "AWS_REGION": "eu-central-1"})

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab.programs import PACKER, inside, run
+from tests.lab.programs import PACKER, run_in_image, run_program
 from zkboot.settings import sizing
 
 HIGHEST_EXPOSURE = 3.0
@@ -15,14 +15,14 @@ SERVICES = [name for name in UNITS if name.endswith(".service")]
 
 
 def test_they_are_right(image: Path) -> None:
-    done = inside(image, "systemd-analyze", "verify", "--man=no", *UNITS)
+    done = run_in_image(image, "systemd-analyze", "verify", "--man=no", *UNITS)
     assert (done.returncode, done.stdout) == (0, "")
 
 
 @pytest.mark.parametrize("unit", SERVICES)
 def test_they_are_hardened(image: Path, unit: str) -> None:
     threshold = f"--threshold={round(HIGHEST_EXPOSURE * 10)}"
-    done = inside(image, "systemd-analyze", "security", "--no-pager", "--offline=true", threshold, unit)
+    done = run_in_image(image, "systemd-analyze", "security", "--no-pager", "--offline=true", threshold, unit)
     assert done.returncode == 0, done.stdout
     told = re.search(r"Overall exposure level for \S+: ([\d.]+)", done.stdout)
     assert told and float(told[1]) <= HIGHEST_EXPOSURE
@@ -30,7 +30,7 @@ def test_they_are_hardened(image: Path, unit: str) -> None:
 
 def test_nothing_of_ours_starts_before_zkboot_timers(image: Path) -> None:
     for unit in (*SERVICES, *(name for name in UNITS if name not in SERVICES)):
-        assert run("systemctl", f"--root={image}", "is-enabled", unit).stdout.strip() in ("static", "disabled"), unit
+        assert run_program("systemctl", f"--root={image}", "is-enabled", unit).stdout.strip() in ("static", "disabled"), unit
 
 
 def test_none_waits_for_the_end_of_cloud_init() -> None:

@@ -10,7 +10,7 @@ import pytest
 
 from tests.lab.errors import NotPossibleHere
 from tests.lab.full import loop
-from tests.lab.programs import PACKER, need, run
+from tests.lab.programs import PACKER, require_program, run_program
 
 PLAYED = {
     "zkboot": """
@@ -95,7 +95,7 @@ def instance(disk: str, tmp_path: Path) -> Callable[[str, str], list[str]]:
     It returns the lines that the script printed.
     """
     for program in ("mkfs.ext4", "systemd-escape", "unshare"):
-        need(program)
+        require_program(program)
     for name, script in PLAYED.items():
         (tmp_path / name).write_text(f"#!/bin/sh\n{script}\n")
         (tmp_path / name).chmod(0o755)
@@ -103,7 +103,7 @@ def instance(disk: str, tmp_path: Path) -> Callable[[str, str], list[str]]:
 
     def on_a_new_one(volume: str, script: str) -> list[str]:
         environment = {"log_disk": "", "log_volume": "", **os.environ, **own}
-        done = run("unshare", "--mount", "bash", "-euc", INSTANCE, "instance", disk, volume, script, env=environment)
+        done = run_program("unshare", "--mount", "bash", "-euc", INSTANCE, "instance", disk, volume, script, env=environment)
         assert done.returncode == 0, done.stdout
         return done.stdout.splitlines()
 
@@ -119,7 +119,7 @@ def test_a_new_encrypted_volume_reads_as_random_bytes_and_is_formatted(
 
 
 def test_a_volume_with_other_data_is_cleared_only_by_hand(instance: Callable[[str, str], list[str]], disk: str) -> None:
-    run("mkfs.ext4", "-q", disk)
+    run_program("mkfs.ext4", "-q", disk)
     before = Path(disk).read_bytes()
     (refused,) = instance("vol0a", "! $volume 2>&1")
     assert "has other data" in refused and Path(disk).read_bytes() == before
@@ -142,14 +142,14 @@ def test_a_volume_that_kept_its_size_is_not_called_enlarged(instance: Callable[[
 def damage(disk: str, how: str) -> None:
     """Damage the file system with a command of debugfs(8), and mark it as the kernel does when it finds an error."""
     for command in (how, "set_super_value state 2"):
-        assert run("debugfs", "-w", "-R", command, disk).returncode == 0
+        assert run_program("debugfs", "-w", "-R", command, disk).returncode == 0
 
 
 def test_a_file_system_with_a_small_error_is_repaired(instance: Callable[[str, str], list[str]], disk: str) -> None:
     instance("vol0a", f"$volume; echo kept >{KEPT}")
     damage(disk, "freei kept")
     assert instance("vol0a", f"$volume; cat {KEPT}")[-1] == "kept"
-    assert run("e2fsck", "-fn", disk).returncode == 0
+    assert run_program("e2fsck", "-fn", disk).returncode == 0
 
 
 def test_a_file_system_that_lost_a_file_waits_for_a_person(instance: Callable[[str, str], list[str]], disk: str) -> None:
@@ -163,7 +163,7 @@ def test_a_file_system_that_lost_a_file_waits_for_a_person(instance: Callable[[s
 def test_a_power_cut_after_the_first_mount_loses_nothing(instance: Callable[[str, str], list[str]], tmp_path: Path) -> None:
     """A copy of a loop device's file has what was synced, and nothing from the page cache of its file system."""
     with blank(tmp_path / "root") as root:
-        run("mkfs.ext4", "-q", root)
+        run_program("mkfs.ext4", "-q", root)
         number = os.stat(root).st_rdev
         mount = f"mknod /dev/root b {os.major(number)} {os.minor(number)}; mount /dev/root /var/lib/zkboot"
         show = f"grep -r '' /var/lib/zkboot {MARKER} | sort"

@@ -16,8 +16,8 @@ from typing import Any
 from tests.lab import isolation, processes
 from tests.lab.errors import LabError
 
-LAB = Path(__file__).resolve().parents[2] / ".lab"
-ACTIONS = ("terminate", "take", "kill", "freeze", "thaw", "power-cut", "power-on", "reboot", "wipe-disk")
+LAB_DIR = Path(__file__).resolve().parents[2] / ".lab"
+MACHINE_COMMANDS = ("terminate", "take", "kill", "freeze", "thaw", "power-cut", "power-on", "reboot", "wipe-disk")
 HELP = """
 machines              the machines and how they are (also without a command)
 scale N               set the group's desired capacity (--group NAME where there are several)
@@ -43,31 +43,31 @@ def main() -> int:
     parser.add_argument("arguments", nargs=argparse.REMAINDER)
     options = parser.parse_args()
     try:
-        state = state_of(options.region)
-        isolation.join(state["pid"])
-        return run(options.command, options.arguments, state, options.group)
+        state = find_region_state(options.region)
+        isolation.join_network_of(state["pid"])
+        return run_command(options.command, options.arguments, state, options.group)
     except (LabError, OSError) as error:
         print(error, file=sys.stderr)
         return 1
 
 
-def run(command: str, arguments: list[str], state: dict[str, Any], group: str) -> int:
+def run_command(command: str, arguments: list[str], state: dict[str, Any], group: str) -> int:
     if command == "scale" and arguments:
-        print(ask(state, "scale", {"group": group, "size": arguments[0]}))
-    elif command in ACTIONS and arguments:
-        show([ask(state, command, {"machine": arguments[0]})])
+        print(send_control_command(state, "scale", {"group": group, "size": arguments[0]}))
+    elif command in MACHINE_COMMANDS and arguments:
+        print_machines([send_control_command(state, command, {"machine": arguments[0]})])
     elif command == "run" and arguments:
         os.execvp(arguments[0], arguments)
     elif command == "machines":
-        show(ask(state, "machines", {}))
+        print_machines(send_control_command(state, "machines", {}))
     elif command in ("logs", "zkboot", "env") and arguments:
-        return on_machine(command, find(state, arguments[0]), arguments[1:])
+        return run_on_machine(command, find_machine(state, arguments[0]), arguments[1:])
     else:
         raise LabError(f"{command}: not a command, or its machine or number is missing; python -m tests.lab --help lists them")
     return 0
 
 
-def on_machine(command: str, machine: dict[str, Any], arguments: list[str]) -> int:
+def run_on_machine(command: str, machine: dict[str, Any], arguments: list[str]) -> int:
     root = Path(machine["root"])
     if command == "logs":
         for name in ("cloud-init-output.log", "recover.log", "machine.log"):
@@ -87,9 +87,11 @@ def on_machine(command: str, machine: dict[str, Any], arguments: list[str]) -> i
     return subprocess.run([*spec["command"], *arguments], cwd=root, env=environment, check=False).returncode
 
 
-def state_of(wanted: str) -> dict[str, Any]:
+def find_region_state(name_prefix: str) -> dict[str, Any]:
     """Return the state file of the running region, or of the region that the operator named."""
-    living = [state for state in read_states() if processes.alive(state["pid"]) and state["name"].startswith(wanted)]
+    living = [
+        state for state in read_region_states() if processes.is_alive(state["pid"]) and state["name"].startswith(name_prefix)
+    ]
     if len(living) != 1:
         names = ", ".join(state["name"] for state in living)
         raise LabError(
@@ -98,14 +100,14 @@ def state_of(wanted: str) -> dict[str, Any]:
     return living[0]
 
 
-def read_states() -> Iterator[dict[str, Any]]:
+def read_region_states() -> Iterator[dict[str, Any]]:
     """Yield the state of each region, with its name. A region may end at any moment."""
-    for path in sorted(LAB.glob("1*/region.json")):
+    for path in sorted(LAB_DIR.glob("1*/region.json")):
         with suppress(FileNotFoundError):
             yield json.loads(path.read_text()) | {"name": path.parent.name}
 
 
-def ask(state: dict[str, Any], command: str, arguments: dict[str, Any]) -> Any:
+def send_control_command(state: dict[str, Any], command: str, arguments: dict[str, Any]) -> Any:
     request = urllib.request.Request(f"{state['endpoint']}/_lab/{command}", json.dumps(arguments).encode(), method="POST")
     try:
         with urllib.request.urlopen(request, timeout=60) as answer:
@@ -114,14 +116,14 @@ def ask(state: dict[str, Any], command: str, arguments: dict[str, Any]) -> Any:
         raise LabError(error.read().decode()) from None
 
 
-def find(state: dict[str, Any], instance: str) -> dict[str, Any]:
-    found = [machine for machine in ask(state, "machines", {}) if machine["instance"].startswith(instance)]
-    if len(found) != 1:
-        raise LabError(f"{instance}: {'several machines begin so' if found else 'no such machine'}")
-    return dict(found[0])
+def find_machine(state: dict[str, Any], instance: str) -> dict[str, Any]:
+    matches = [machine for machine in send_control_command(state, "machines", {}) if machine["instance"].startswith(instance)]
+    if len(matches) != 1:
+        raise LabError(f"{instance}: {'several machines begin so' if matches else 'no such machine'}")
+    return dict(matches[0])
 
 
-def show(machines: list[dict[str, Any]]) -> None:
+def print_machines(machines: list[dict[str, Any]]) -> None:
     columns = ("instance", "address", "zone", "ec2", "group", "power", "server")
     widths = {name: max(len(name), *(len(machine[name]) for machine in machines)) if machines else len(name) for name in columns}
     print("  ".join(name.ljust(widths[name]) for name in columns).rstrip())

@@ -9,24 +9,24 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from tests.lab.terraform import OBJECTS, blocks, local_values, resources
+from tests.lab.terraform import OBJECTS_DIR, hcl_blocks, hcl_resources, local_values
 
 Document = Mapping[str, Any]
 
 COMPARISONS = {"LessThanThreshold": float.__lt__, "GreaterThanThreshold": float.__gt__}
 STATISTICS = {"Maximum": max, "Minimum": min}
-ONE = re.compile(
+ALARM_PATTERN = re.compile(
     r'(?P<name>[\w-]+) = \{metric = "(?P<metric>\w+)", statistic = "(?P<statistic>\w+)", comparison = "(?P<comparison>\w+)", '
     r"threshold = (?P<threshold>[\w.]+), minutes = (?P<minutes>\d+)"
     r'(?P<bearable>, missing = "notBreaching")?'
 )
-MEASURED = {
+GROUP_METRIC_NAMES = {
     "desired": "GroupDesiredCapacity",
     "serving": "GroupInServiceInstances",
     "pending": "GroupPendingInstances",
     "terminating": "GroupTerminatingInstances",
 }
-RESOURCE = {
+EXPECTED_ALARM_RESOURCE = {
     "namespace": "${local.namespace}",
     "metric_name": "${each.value.metric}",
     "statistic": "${each.value.statistic}",
@@ -38,7 +38,7 @@ RESOURCE = {
     "period": "${local.period}",
     "treat_missing_data": '${try(each.value.missing, "breaching")}',
 }
-PERIOD = "${60 * ceil(local.recover_interval / 60)}"
+EXPECTED_PERIOD_EXPRESSION = "${60 * ceil(local.recover_interval / 60)}"
 
 
 class Alarm(NamedTuple):
@@ -55,7 +55,7 @@ class Alarm(NamedTuple):
     threshold: float
     period: int
     periods: int
-    bearable: bool = False
+    ignores_missing_data: bool = False
 
     @property
     def minutes(self) -> int:
@@ -66,20 +66,22 @@ class Alarm(NamedTuple):
         worst = (self.statistic == "Maximum") == (self.comparison == "GreaterThanThreshold")
         return min(5, math.ceil(self.periods / 2)) if worst else 0
 
-    def rings(self, cluster: str, minutes: Sequence[Iterable[Document]]) -> bool:
+    def fires(self, cluster: str, minutes: Sequence[Iterable[Document]]) -> bool:
         """Whether the alarm fires after these minutes. Each minute has its log events, and the last minute is now."""
         assert len(minutes) >= self.minutes
         ends = range(len(minutes), self.period - 1, -self.period)[: self.periods + self.gaps]
         return sum(self._breaches(cluster, minutes[end - self.period : end]) for end in ends) >= self.periods
 
     def _breaches(self, cluster: str, minutes: Sequence[Iterable[Document]]) -> bool:
-        found = [value for minute in minutes for document in minute for value in values(document, cluster, self.metric)]
-        if not found:
-            return not self.bearable
-        return COMPARISONS[self.comparison](float(STATISTICS[self.statistic](found)), self.threshold)
+        datapoints = [
+            value for minute in minutes for document in minute for value in metric_values(document, cluster, self.metric)
+        ]
+        if not datapoints:
+            return not self.ignores_missing_data
+        return COMPARISONS[self.comparison](float(STATISTICS[self.statistic](datapoints)), self.threshold)
 
 
-class Figures(NamedTuple):
+class GroupMetrics(NamedTuple):
     """The Auto Scaling group's metrics in one minute: the desired capacity, and the number of instances in each state."""
 
     desired: int
@@ -88,54 +90,56 @@ class Figures(NamedTuple):
     terminating: int
 
 
-class BootFailed(NamedTuple):
+class BootFailedAlarm(NamedTuple):
     minutes: int
 
-    def rings(self, figures: Sequence[Figures | None]) -> bool:
+    def fires(self, figures: Sequence[GroupMetrics | None]) -> bool:
         assert len(figures) >= self.minutes
         return all(figure is None or self._breaches(figure) for figure in figures[-self.minutes :])
 
-    def _breaches(self, figure: Figures) -> bool:
+    def _breaches(self, figure: GroupMetrics) -> bool:
         return figure.desired - figure.serving + (0 if figure.terminating > 0 else figure.pending) > 0
 
 
-def boot_failed(timeout: float) -> BootFailed:
+def load_boot_failed_alarm(timeout: float) -> BootFailedAlarm:
     """Return the alarm for a boot that may take `timeout` seconds."""
-    resource = resources()["aws_cloudwatch_metric_alarm.boot_failed"]
+    resource = hcl_resources()["aws_cloudwatch_metric_alarm.boot_failed"]
     (query,) = resource["metric_query"]
     (dynamic,) = (block["metric_query"] for block in resource["dynamic"])
     written = (query["expression"], resource["comparison_operator"], resource["threshold"], resource["treat_missing_data"])
     expression = "desired - serving + IF(terminating > 0, 0, pending)"
     assert written == (expression, "GreaterThanThreshold", 0, "breaching"), "the alarm has changed its form"
-    assert dynamic["for_each"] == MEASURED
+    assert dynamic["for_each"] == GROUP_METRIC_NAMES
     assert resource["evaluation_periods"] == "${ceil(local.bootstrap_timeout / 60)}"
-    return BootFailed(math.ceil(timeout / 60))
+    return BootFailedAlarm(math.ceil(timeout / 60))
 
 
-def alarms(interval: float = 60) -> dict[str, Alarm]:
+def load_alarms(interval: float = 60) -> dict[str, Alarm]:
     """Return the alarms by name, with the default variables, for an ensemble of three with this recover interval in seconds."""
-    resource = resources()["aws_cloudwatch_metric_alarm.ensemble"]
-    assert {key: resource[key] for key in RESOURCE} == RESOURCE, "the alarms have changed their form"
-    assert local_values()["period"] == PERIOD
+    resource = hcl_resources()["aws_cloudwatch_metric_alarm.ensemble"]
+    assert {key: resource[key] for key in EXPECTED_ALARM_RESOURCE} == EXPECTED_ALARM_RESOURCE, (
+        "the alarms have changed their form"
+    )
+    assert local_values()["period"] == EXPECTED_PERIOD_EXPRESSION
     period = math.ceil(interval / 60)
     text = local_values()["alarms"]
-    found = [
+    ensemble_alarms = [
         Alarm(
-            *(match["name"], match["metric"], match["statistic"], match["comparison"], threshold(match)),
+            *(match["name"], match["metric"], match["statistic"], match["comparison"], resolve_threshold(match)),
             period=period,
             periods=max(2, math.ceil(int(match["minutes"]) / period)),
-            bearable=bool(match["bearable"]),
+            ignores_missing_data=bool(match["bearable"]),
         )
-        for match in ONE.finditer(text)
+        for match in ALARM_PATTERN.finditer(text)
     ]
-    assert len(found) == text.count("metric = ")
-    return {alarm.name: alarm for alarm in [*found, no_tolerance(period)]}
+    assert len(ensemble_alarms) == text.count("metric = ")
+    return {alarm.name: alarm for alarm in [*ensemble_alarms, load_no_tolerance_alarm(period)]}
 
 
-def no_tolerance(period: int) -> Alarm:
-    resource = resources()["aws_cloudwatch_metric_alarm.no_tolerance"]
-    told, tolerance, desired = resource["metric_query"]
-    assert told["expression"] == "IF(desired < 3, 1, tolerance)", "the alarm has changed its form"
+def load_no_tolerance_alarm(period: int) -> Alarm:
+    resource = hcl_resources()["aws_cloudwatch_metric_alarm.no_tolerance"]
+    expression_query, tolerance, desired = resource["metric_query"]
+    assert expression_query["expression"] == "IF(desired < 3, 1, tolerance)", "the alarm has changed its form"
     assert desired["metric"][0]["metric_name"] == "GroupDesiredCapacity"
     assert resource["evaluation_periods"] == "${max(2, ceil(60 * 10 / local.period))}"
     (metric,) = tolerance["metric"]
@@ -146,19 +150,19 @@ def no_tolerance(period: int) -> Alarm:
     )
 
 
-def threshold(match: re.Match[str]) -> float:
-    words = match["threshold"]
-    if not words.startswith("module.objects.alarms."):
-        return float(words)
-    written = dict(blocks("variable", OBJECTS))["alarms"]["type"]
-    (default,) = re.findall(rf"{words.rpartition('.')[2]}\W+optional\(number, (\d+)\)", written)
+def resolve_threshold(match: re.Match[str]) -> float:
+    expression = match["threshold"]
+    if not expression.startswith("module.objects.alarms."):
+        return float(expression)
+    written = dict(hcl_blocks("variable", OBJECTS_DIR))["alarms"]["type"]
+    (default,) = re.findall(rf"{expression.rpartition('.')[2]}\W+optional\(number, (\d+)\)", written)
     return float(default)
 
 
-def values(document: Document, cluster: str, metric: str) -> Iterator[float]:
+def metric_values(document: Document, cluster: str, metric: str) -> Iterator[float]:
     """Yield the values that CloudWatch reads from an event for the dimension Cluster alone."""
     for directive in document["_aws"]["CloudWatchMetrics"]:
-        named = metric in [told["Name"] for told in directive["Metrics"]]
+        named = metric in [definition["Name"] for definition in directive["Metrics"]]
         if (
             named
             and directive["Namespace"] == "zkboot"

@@ -40,26 +40,26 @@ from moto.autoscaling.exceptions import AutoscalingClientError, ValidationError
 from moto.autoscaling.models import ASG_NAME_TAG, FakeAutoScalingGroup, InstanceState, autoscaling_backends
 from moto.ec2.models.instances import Instance
 
-from tests.lab.autoscaling_zones import emptiest, fullest, is_unbalanced
-from tests.lab.refresh import ACTIVE, Refresh
-from tests.lab.spot import bought
+from tests.lab.autoscaling_zones import emptiest_zones, fullest_zones, is_unbalanced
+from tests.lab.refresh import ACTIVE_STATUSES, InstanceRefresh
+from tests.lab.spot import purchase_options
 
 LAUNCHING = "autoscaling:EC2_INSTANCE_LAUNCHING"
 TERMINATING = "autoscaling:EC2_INSTANCE_TERMINATING"
-MOST_TIMEOUTS = 100  # the limit of one wait, even if more heartbeats come
-LONGEST_WAIT = 172800  # seconds
-LOOK_EVERY = 0.2  # seconds between looks at deadlines and at the instances' health
-FIRST_HOST = 4  # AWS keeps the first four addresses of a subnet
+MAX_HEARTBEAT_TIMEOUTS = 100  # the limit of one wait, even if more heartbeats come
+MAX_HOOK_WAIT_SECONDS = 172800  # seconds
+POLL_INTERVAL_SECONDS = 0.2  # seconds between looks at deadlines and at the instances' health
+FIRST_HOST_OFFSET = 4  # AWS keeps the first four addresses of a subnet
 
 FAILED_HEALTH_CHECK = (
     "an instance was taken out of service in response to an EC2 health check that indicated it had been terminated or stopped."
 )
-RUNS = ("pending", "running")
-FAILED = ("stopped", "terminated")
-EC2_CODES = {"pending": 0, "running": 16, "shutting-down": 32, "terminated": 48, "stopping": 64, "stopped": 80}
+RUNNING_STATES = ("pending", "running")
+FAILED_STATES = ("stopped", "terminated")
+EC2_STATE_CODES = {"pending": 0, "running": 16, "shutting-down": 32, "terminated": 48, "stopping": 64, "stopped": 80}
 
 
-class Wait(NamedTuple):
+class HookWait(NamedTuple):
     """One lifecycle hook that one instance waits for. Times are monotonic."""
 
     until: float
@@ -88,16 +88,16 @@ class AutoScaling:
         self.full_zones: set[str] = set()
         self.lost_zones: set[str] = set()
         self.refusals: list[str] = []  # each of the next launches fails with one of these messages
-        self.try_again = 1.0  # seconds after a launch that failed
-        self.unkind = False  # a refresh launches without regard to the instances that it will terminate
+        self.launch_retry_seconds = 1.0  # seconds after a launch that failed
+        self.refresh_ignores_zones = False  # a refresh launches without regard to the instances that it will terminate
         self.draining = 0.0  # seconds: the deregistration delay of a load balancer
         self.warm_up = 0.0  # seconds from a new instance's coming into service until a refresh goes on
         self.lock = threading.RLock()
         self.interruptions: dict[str, float] = {}  # spot instance id -> when EC2 ends it, in seconds since the epoch
         self.activities: list[dict[str, Any]] = []  # newest first
-        self.refreshes: list[Refresh] = []  # newest first
+        self.refreshes: list[InstanceRefresh] = []  # newest first
         self._versions: dict[str, int] = {}  # instance id -> the version of the launch template that it was launched from
-        self._waits: dict[str, dict[str, Wait]] = {}  # instance id -> hook name -> wait
+        self._waits: dict[str, dict[str, HookWait]] = {}  # instance id -> hook name -> wait
         self._impaired: set[str] = set()  # the instances that fail EC2's status checks
         self._used: set[str] = set()  # every address that an instance ever had
         self._failed: dict[tuple[str, str], float] = {}  # region and group -> when (monotonic) its last launch failed
@@ -107,13 +107,13 @@ class AutoScaling:
         self._thread = threading.Thread(target=self._run, daemon=True)
         self._endings: list[threading.Thread] = []
 
-    def poke(self) -> None:
+    def wake_controller(self) -> None:
         self._due.set()
 
     def close(self) -> None:
         """Stop launching and terminating instances."""
         self._ended = True
-        self.poke()
+        self.wake_controller()
         if self._thread.is_alive():
             self._thread.join()
         for ending in self._endings:
@@ -141,7 +141,7 @@ class AutoScaling:
             state = self._waiting(group, hook, instance_id)
             self.tell(f"{instance_id}: {hook} completed with {result}")
             self._completed(state, hook, result)
-        self.poke()
+        self.wake_controller()
 
     def heartbeat(self, group: str, hook: str, instance_id: str) -> None:
         with self.lock:
@@ -157,16 +157,16 @@ class AutoScaling:
         """
         return self._waits[instance_id][hook].until - time.monotonic()
 
-    def let_pass(self, instance_id: str, seconds: float) -> None:
+    def advance_hook_clock(self, instance_id: str, seconds: float) -> None:
         """Pretend that this instance has waited for its hooks for `seconds` longer, and that a heartbeat came just now."""
         with self.lock:
             for hook, wait in self._waits[instance_id].items():
                 longest = wait.longest - seconds
-                self._waits[instance_id][hook] = Wait(min(longest, wait.until), longest)
+                self._waits[instance_id][hook] = HookWait(min(longest, wait.until), longest)
             for activity in self.activities:
                 if instance_id in activity["Description"]:
                     activity["StartTime"] -= timedelta(seconds=seconds)
-        self.poke()
+        self.wake_controller()
 
     def take(self, instance_id: str, decrement: bool) -> dict[str, Any]:
         """Handle TerminateInstanceInAutoScalingGroup."""
@@ -179,7 +179,7 @@ class AutoScaling:
                 raise ValidationError("Currently, desiredSize equals minSize: terminating without replacement violates it.")
             group.desired_capacity -= decrement
             self._end(state, f"instance {instance_id} was taken out of service in response to a user request.")
-        self.poke()
+        self.wake_controller()
         return self.activities[0]
 
     def attach(self, group: FakeAutoScalingGroup, instance_ids: Collection[str], attach: Callable[[], None]) -> None:
@@ -196,20 +196,20 @@ class AutoScaling:
                     self._versions[state.instance.id] = 0  # from no version of the launch template
                     self._open_hooks(state, LAUNCHING, "Pending:Wait")
                     self.tell(f"{state.instance.id} is attached to {group.name}")
-        self.poke()
+        self.wake_controller()
 
     def fail(self, instance_id: str) -> None:
         """Make EC2's status checks fail for this instance. EC2 still calls the instance running."""
         with self.lock:
             self._impaired.add(instance_id)
-        self.poke()
+        self.wake_controller()
 
     def interrupt(self, instance_id: str, notice: float) -> None:
         """Announce to a spot instance that EC2 ends it after `notice` seconds."""
         self.interruptions[instance_id] = time.time() + notice
         self.tell(f"{instance_id} has notice that it is interrupted in {notice:g} s")
 
-    def forget_hook(self, group: FakeAutoScalingGroup, name: str) -> None:
+    def handle_hook_deletion(self, group: FakeAutoScalingGroup, name: str) -> None:
         """Handle DeleteLifecycleHook, before the hook is deleted."""
         with self.lock:
             for state in group.instance_states:
@@ -217,33 +217,35 @@ class AutoScaling:
                     result = "ABANDON" if state.lifecycle_state == "Pending:Wait" else "CONTINUE"
                     self.tell(f"{state.instance.id}: {name} is deleted, {result}")
                     self._completed(state, name, result)
-        self.poke()
+        self.wake_controller()
 
     def refresh(self, group: FakeAutoScalingGroup, preferences: Mapping[str, Any]) -> str:
         """Handle StartInstanceRefresh and return the refresh's id."""
         with self.lock:
-            if any(refresh.status in ACTIVE for refresh in self.refreshes_of(group)):
+            if any(refresh.status in ACTIVE_STATUSES for refresh in self.refreshes_of(group)):
                 raise AutoscalingClientError("InstanceRefreshInProgress", "An Instance Refresh is already in progress")
-            refresh = Refresh(group, preferences, staying_in(group), version_of(group), self._versions)
+            refresh = InstanceRefresh(
+                group, preferences, non_terminating_instances(group), launch_template_version(group), self._versions
+            )
             self.refreshes.insert(0, refresh)
-            self.tell(f"{group.name}: an instance refresh to version {version_of(group)} of its launch template")
-        self.poke()
+            self.tell(f"{group.name}: an instance refresh to version {launch_template_version(group)} of its launch template")
+        self.wake_controller()
         return refresh.id
 
     def cancel_refresh(self, group: FakeAutoScalingGroup, wait: bool) -> str:
         """Handle CancelInstanceRefresh and return the refresh's id."""
         with self.lock:
-            refresh = next((refresh for refresh in self.refreshes_of(group) if refresh.status in ACTIVE), None)
+            refresh = next((refresh for refresh in self.refreshes_of(group) if refresh.status in ACTIVE_STATUSES), None)
             if refresh is None:
                 raise AutoscalingClientError(
                     "ActiveInstanceRefreshNotFound", f"No in progress or pending Instance Refresh found for {group.name}"
                 )
             refresh.cancel(wait)
             self.tell(f"{group.name}: the instance refresh is cancelled")
-        self.poke()
+        self.wake_controller()
         return refresh.id
 
-    def refreshes_of(self, group: FakeAutoScalingGroup) -> list[Refresh]:
+    def refreshes_of(self, group: FakeAutoScalingGroup) -> list[InstanceRefresh]:
         """Return the group's instance refreshes, newest first."""
         return [refresh for refresh in self.refreshes if refresh.group is group]
 
@@ -260,27 +262,27 @@ class AutoScaling:
 
     def _run(self) -> None:
         while not self._ended:
-            self._due.wait(LOOK_EVERY)
+            self._due.wait(POLL_INTERVAL_SECONDS)
             self._due.clear()
             with self.lock:
                 for group in self.groups():
-                    self._look_at(group)
+                    self._reconcile_group(group)
 
-    def _look_at(self, group: FakeAutoScalingGroup) -> None:
+    def _reconcile_group(self, group: FakeAutoScalingGroup) -> None:
         for state in list(group.instance_states):
             self._check_health(state)
             self._check_deadlines(state)
             self._proceed(state)
-        staying = staying_in(group)
+        staying = non_terminating_instances(group)
         refresh = next(iter(self.refreshes_of(group)), None)
         warm = all(self._age(state) >= self.warm_up for state in staying)
         if refresh and warm and (old := refresh.due(staying, group.desired_capacity)):
             staying.remove(old)
             self._end(old, f"instance {old.instance.id} was taken out of service in response to an instance refresh.")
-            refresh.took_one()
+            refresh.count_replacement()
         if refresh:
             refresh.look(staying)
-        surplus = refresh.surplus(staying) if refresh and refresh.status in ACTIVE else self._rebalances(group)
+        surplus = refresh.surplus(staying) if refresh and refresh.status in ACTIVE_STATUSES else self._needs_rebalancing(group)
         wanted = group.desired_capacity + surplus
         for _ in range(len(staying) - wanted):
             victim = self._victim(staying)
@@ -291,12 +293,12 @@ class AutoScaling:
                 victim,
                 f"instance {victim.instance.id} was selected for termination: the desired capacity is {group.desired_capacity}.",
             )
-        if time.monotonic() >= self._failed.get((group.region, group.name), -math.inf) + self.try_again:
-            going = refresh.going(staying) if refresh and not self.unkind else []
+        if time.monotonic() >= self._failed.get((group.region, group.name), -math.inf) + self.launch_retry_seconds:
+            going = refresh.going(staying) if refresh and not self.refresh_ignores_zones else []
             for _ in range(wanted - len(staying)):
                 self._launch(group, zones_of(going))
 
-    def _rebalances(self, group: FakeAutoScalingGroup) -> bool:
+    def _needs_rebalancing(self, group: FakeAutoScalingGroup) -> bool:
         """Return whether the group needs one instance more, to even out its zones."""
         serving = zones_of([state for state in group.instance_states if state.lifecycle_state == "InService"])
         if len(serving) != group.desired_capacity or "AZRebalance" in str(group.suspended_processes):
@@ -314,8 +316,8 @@ class AutoScaling:
         if state.lifecycle_state != "InService":
             return
         group = state.auto_scaling_group
-        complete = [one.lifecycle_state for one in group.instance_states].count("InService") >= group.desired_capacity
-        if state.instance.state in FAILED or (state.instance.id in self._impaired and complete):
+        complete = [sibling.lifecycle_state for sibling in group.instance_states].count("InService") >= group.desired_capacity
+        if state.instance.state in FAILED_STATES or (state.instance.id in self._impaired and complete):
             state.health_status = "Unhealthy"
             self._end(state, FAILED_HEALTH_CHECK)
         elif state.health_status == "Unhealthy":
@@ -353,7 +355,7 @@ class AutoScaling:
         if state.lifecycle_state == "Terminating:Wait" and not waits:
             state.lifecycle_state = "Terminating:Proceed"
         if state.lifecycle_state in ("Terminating", "Terminating:Proceed"):
-            if state.instance.state in (*RUNS, "stopped"):
+            if state.instance.state in (*RUNNING_STATES, "stopped"):
                 state.instance.terminate()
             elif state.instance.state == "terminated":
                 state.auto_scaling_group.instance_states.remove(state)
@@ -363,13 +365,13 @@ class AutoScaling:
         free = [state for state in staying if not state.protected_from_scale_in]
         if not free:
             return None
-        zones = fullest(zones_of(staying), zones_of(free))
+        zones = fullest_zones(zones_of(staying), zones_of(free))
         left = [state for state in free if state.availability_zone in zones]
         for policy in free[0].auto_scaling_group.termination_policies:
-            left = self._picked(policy, left)
+            left = self._apply_termination_policy(policy, left)
         return min(left, key=lambda state: str(state.instance.id))
 
-    def _picked(self, policy: str, states: list[InstanceState]) -> list[InstanceState]:
+    def _apply_termination_policy(self, policy: str, states: list[InstanceState]) -> list[InstanceState]:
         """Return the instances that the termination policy ends first."""
         by_version = policy == "OldestLaunchTemplate"
         ranks: list[Any] = [self._versions[s.instance.id] if by_version else s.instance.launch_time for s in states]
@@ -380,7 +382,7 @@ class AutoScaling:
 
     def _launch(self, group: FakeAutoScalingGroup, preferred: Collection[str]) -> None:
         subnets = self._subnets(group)
-        zone = min(emptiest(zones_of(staying_in(group)), subnets), key=lambda zone: zone not in preferred)
+        zone = min(emptiest_zones(zones_of(non_terminating_instances(group)), subnets), key=lambda zone: zone not in preferred)
         subnet = subnets[zone]
         if self.refusals or zone in self.full_zones:
             self._failed[group.region, group.name] = time.monotonic()
@@ -396,16 +398,16 @@ class AutoScaling:
             group.security_groups,
             tags={"instance": {**group.get_propagated_tags(), ASG_NAME_TAG: group.name, **group.instance_tags}},
             launch_config=group.launch_config,
-            launch_template={"LaunchTemplateId": group.ec2_launch_template.id, "Version": str(version_of(group))},
+            launch_template={"LaunchTemplateId": group.ec2_launch_template.id, "Version": str(launch_template_version(group))},
             is_instance_type_default=False,
             associate_public_ip=False,
             subnet_id=subnet.id,
-            private_ip=self._address_in(subnet),
+            private_ip=self._allocate_address(subnet),
             region_name=group.region,
-            **bought(group, staying_in(group)),
+            **purchase_options(group, non_terminating_instances(group)),
         ).instances[0]
         instance.autoscaling_group = group
-        self._versions[instance.id] = version_of(group)
+        self._versions[instance.id] = launch_template_version(group)
         state = InstanceState(instance, "Pending", protected_from_scale_in=group.new_instances_protected_from_scale_in)
         group.instance_states.append(state)
         self._open_hooks(state, LAUNCHING, "Pending:Wait")
@@ -419,10 +421,12 @@ class AutoScaling:
     def _subnets(self, group: FakeAutoScalingGroup) -> dict[str, Any]:
         """Return the group's first subnet in each zone that is not lost."""
         subnets = [group.ec2_backend.get_subnet(name.strip()) for name in (group.vpc_zone_identifier or "").split(",")]
-        return {one.availability_zone: one for one in reversed(subnets) if one.availability_zone not in self.lost_zones}
+        return {
+            subnet.availability_zone: subnet for subnet in reversed(subnets) if subnet.availability_zone not in self.lost_zones
+        }
 
-    def _address_in(self, subnet: Any) -> str:
-        hosts = (str(subnet.cidr.network_address + offset) for offset in range(FIRST_HOST, subnet.cidr.num_addresses - 1))
+    def _allocate_address(self, subnet: Any) -> str:
+        hosts = (str(subnet.cidr.network_address + offset) for offset in range(FIRST_HOST_OFFSET, subnet.cidr.num_addresses - 1))
         free = [host for host in hosts if host not in subnet._subnet_ips]
         address = next((host for host in free if host == self.reused or host not in self._used), free[0])
         self._used.add(address)
@@ -445,7 +449,8 @@ class AutoScaling:
         if hooks:
             state.lifecycle_state = waiting
             self._waits[state.instance.id] = {
-                hook.name: Wait(now + hook.heartbeat_timeout, now + longest_wait(hook.heartbeat_timeout)) for hook in hooks
+                hook.name: HookWait(now + hook.heartbeat_timeout, now + global_timeout_seconds(hook.heartbeat_timeout))
+                for hook in hooks
             }
 
     def _hooks(self, state: InstanceState) -> list[Any]:
@@ -482,7 +487,7 @@ class AutoScaling:
         """
         if instance.state in ("shutting-down", "terminated"):
             return
-        set_state(instance, "shutting-down")
+        set_instance_state(instance, "shutting-down")
         self.tell(f"{instance.id} is shutting down")
 
         def end() -> None:
@@ -492,17 +497,17 @@ class AutoScaling:
                 subnet.del_subnet_ip(instance.private_ip)
                 finish()
                 self.tell(f"{instance.id} is terminated")
-            self.poke()
+            self.wake_controller()
 
         self._in_background(end)
 
     def stop(self, instance: Instance, shut_down: Callable[[], None]) -> None:
         """Handle StopInstances: shut the instance down in order. It keeps its disks until the group terminates it."""
-        set_state(instance, "stopping")
+        set_instance_state(instance, "stopping")
 
         def end() -> None:
             shut_down()
-            set_state(instance, "stopped")
+            set_instance_state(instance, "stopped")
             self.tell(f"{instance.id} is stopped")
 
         self._in_background(end)
@@ -513,12 +518,12 @@ class AutoScaling:
         ending.start()
 
 
-def longest_wait(heartbeat_timeout: float) -> float:
+def global_timeout_seconds(heartbeat_timeout: float) -> float:
     """Return GlobalTimeout, in seconds ("LifecycleHook" in the API reference)."""
-    return min(LONGEST_WAIT, MOST_TIMEOUTS * heartbeat_timeout)
+    return min(MAX_HOOK_WAIT_SECONDS, MAX_HEARTBEAT_TIMEOUTS * heartbeat_timeout)
 
 
-def staying_in(group: FakeAutoScalingGroup) -> list[InstanceState]:
+def non_terminating_instances(group: FakeAutoScalingGroup) -> list[InstanceState]:
     return [state for state in group.instance_states if not state.lifecycle_state.startswith("Terminating")]
 
 
@@ -526,11 +531,11 @@ def zones_of(states: Sequence[InstanceState]) -> list[str]:
     return [state.availability_zone for state in states]
 
 
-def version_of(group: FakeAutoScalingGroup) -> int:
+def launch_template_version(group: FakeAutoScalingGroup) -> int:
     """Return the version of the launch template that the group uses for new instances."""
     return int(group.ec2_launch_template.get_version(group.launch_template_version).number)
 
 
-def set_state(instance: Instance, name: str) -> None:
+def set_instance_state(instance: Instance, name: str) -> None:
     instance._state.name = name
-    instance._state.code = EC2_CODES[name]
+    instance._state.code = EC2_STATE_CODES[name]

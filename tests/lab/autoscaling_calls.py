@@ -11,11 +11,11 @@ from moto.autoscaling.responses import AutoScalingResponse
 from moto.core.responses import ActionResult, EmptyResult
 from moto.ec2.models.instances import Instance
 
-from tests.lab.autoscaling import AutoScaling, longest_wait
+from tests.lab.autoscaling import AutoScaling, global_timeout_seconds
 
 
 @contextmanager
-def steered(controller: AutoScaling) -> Iterator[None]:
+def patch_moto_autoscaling(controller: AutoScaling) -> Iterator[None]:
     """Steer moto's groups inside this block. moto only records each call, and the controller carries it out.
 
     The calls that moto lacks exist too.
@@ -25,10 +25,10 @@ def steered(controller: AutoScaling) -> Iterator[None]:
 
     def set_desired(group: FakeAutoScalingGroup, capacity: int | None) -> None:
         group.desired_capacity = group.min_size if capacity is None else capacity
-        controller.poke()
+        controller.wake_controller()
 
     def set_desired_checked(backend: AutoScalingBackend, name: str, capacity: int) -> None:
-        group = group_of(backend, name)
+        group = get_group(backend, name)
         for bound, word, limit in (
             (capacity > group.max_size, "above max", group.max_size),
             (capacity < group.min_size, "below min", group.min_size),
@@ -45,52 +45,52 @@ def steered(controller: AutoScaling) -> Iterator[None]:
         return previous
 
     def complete(response: AutoScalingResponse) -> ActionResult:
-        controller.complete(*lifecycle_action(response), response._get_param("LifecycleActionResult"))
+        controller.complete(*parse_lifecycle_action(response), response._get_param("LifecycleActionResult"))
         return EmptyResult()
 
     def heartbeat(response: AutoScalingResponse) -> ActionResult:
-        controller.heartbeat(*lifecycle_action(response))
+        controller.heartbeat(*parse_lifecycle_action(response))
         return EmptyResult()
 
     def activities(response: AutoScalingResponse) -> ActionResult:
         name = response._get_param("AutoScalingGroupName")
-        mine = [activity for activity in controller.activities if name in (None, activity["AutoScalingGroupName"])]
+        matching = [activity for activity in controller.activities if name in (None, activity["AutoScalingGroupName"])]
         start, size = int(response._get_param("NextToken") or 0), response._get_int_param("MaxRecords") or 100
-        more = str(start + size) if len(mine) > start + size else None
-        return ActionResult({"Activities": mine[start : start + size], "NextToken": more})
+        more = str(start + size) if len(matching) > start + size else None
+        return ActionResult({"Activities": matching[start : start + size], "NextToken": more})
 
     def hook_deleted(backend: AutoScalingBackend, as_name: str, name: str) -> None:
-        controller.forget_hook(group_of(backend, as_name), name)
+        controller.handle_hook_deletion(get_group(backend, as_name), name)
         delete_hook(backend, as_name, name)
 
     def attached(backend: AutoScalingBackend, name: str, instance_ids: list[str]) -> None:
-        controller.attach(group_of(backend, name), instance_ids, lambda: attach(backend, name, instance_ids))
+        controller.attach(get_group(backend, name), instance_ids, lambda: attach(backend, name, instance_ids))
 
     def detached(backend: AutoScalingBackend, name: str, arns: list[str]) -> None:
         """moto would refuse this after a replacement, because the controller registers no instance as a target."""
-        group = group_of(backend, name)
+        group = get_group(backend, name)
         group.target_group_arns = [arn for arn in group.target_group_arns if arn not in arns]
 
     def refresh(response: AutoScalingResponse) -> ActionResult:
-        group = group_of(response.autoscaling_backend, response._get_param("AutoScalingGroupName"))
+        group = get_group(response.autoscaling_backend, response._get_param("AutoScalingGroupName"))
         return ActionResult({"InstanceRefreshId": controller.refresh(group, response._get_params().get("Preferences", {}))})
 
     def cancelled(response: AutoScalingResponse) -> ActionResult:
-        group = group_of(response.autoscaling_backend, response._get_param("AutoScalingGroupName"))
+        group = get_group(response.autoscaling_backend, response._get_param("AutoScalingGroupName"))
         wait = response._get_bool_param("WaitForTransitioningInstances", True)
         return ActionResult({"InstanceRefreshId": controller.cancel_refresh(group, wait)})
 
     def refreshes(response: AutoScalingResponse) -> ActionResult:
-        mine = controller.refreshes_of(group_of(response.autoscaling_backend, response._get_param("AutoScalingGroupName")))
+        matching = controller.refreshes_of(get_group(response.autoscaling_backend, response._get_param("AutoScalingGroupName")))
         ids = response._get_params().get("InstanceRefreshIds")
-        return ActionResult({"InstanceRefreshes": [refresh.told() for refresh in mine if not ids or refresh.id in ids]})
+        return ActionResult({"InstanceRefreshes": [refresh.told() for refresh in matching if not ids or refresh.id in ids]})
 
-    longest = property(lambda hook: longest_wait(hook.heartbeat_timeout), lambda hook, value: None)
+    longest = property(lambda hook: global_timeout_seconds(hook.heartbeat_timeout), lambda hook, value: None)
     gone = {"private_ip_address": None, "network_interfaces": [], "vpc_id": None, "subnet_id": None, "private_dns_name": ""}
     replaced: list[tuple[Any, str, Any]] = [
         (FakeAutoScalingGroup, "set_desired_capacity", set_desired),
         (AutoScalingBackend, "set_desired_capacity", set_desired_checked),
-        (AutoScalingBackend, "notify_terminate_instances", lambda backend, instance_ids: controller.poke()),
+        (AutoScalingBackend, "notify_terminate_instances", lambda backend, instance_ids: controller.wake_controller()),
         (
             AutoScalingBackend,
             "terminate_instance",
@@ -108,7 +108,7 @@ def steered(controller: AutoScaling) -> Iterator[None]:
         (AutoScalingResponse, "describe_instance_refreshes", refreshes),
         (Instance, "terminate", terminated),
         (InstanceState, "launch_template", property(controller.template_of)),
-        *((Instance, name, none_when_terminated(name, value)) for name, value in gone.items()),
+        *((Instance, name, hide_when_terminated(name, value)) for name, value in gone.items()),
     ]
     with ExitStack() as stack:
         for owner, name, value in replaced:
@@ -116,20 +116,20 @@ def steered(controller: AutoScaling) -> Iterator[None]:
         yield
 
 
-def group_of(backend: AutoScalingBackend, name: str) -> FakeAutoScalingGroup:
+def get_group(backend: AutoScalingBackend, name: str) -> FakeAutoScalingGroup:
     """Return the group. Raises AWS's error if the group does not exist."""
     if name not in backend.autoscaling_groups:
         raise ValidationError(f"AutoScalingGroup name not found - AutoScalingGroup: {name} not found")
     return backend.autoscaling_groups[name]
 
 
-def none_when_terminated(name: str, value: Any) -> property:
+def hide_when_terminated(name: str, value: Any) -> property:
     """Hide the network attributes of a terminated instance, as EC2 does."""
-    told = vars(Instance)[name]
-    return property(lambda instance: value if instance.state == "terminated" else told.fget(instance))
+    original = vars(Instance)[name]
+    return property(lambda instance: value if instance.state == "terminated" else original.fget(instance))
 
 
-def lifecycle_action(response: AutoScalingResponse) -> tuple[str, str, str]:
+def parse_lifecycle_action(response: AutoScalingResponse) -> tuple[str, str, str]:
     names = ("AutoScalingGroupName", "LifecycleHookName", "InstanceId")
     group, hook, instance_id = (response._get_param(name) for name in names)
     if instance_id is None:

@@ -6,13 +6,13 @@ The rules are those of the EC2 Auto Scaling User Guide, "Instance distribution" 
 from collections.abc import Collection, Sequence
 
 
-def emptiest(instances: Sequence[str], zones: Collection[str]) -> list[str]:
+def emptiest_zones(instances: Sequence[str], zones: Collection[str]) -> list[str]:
     """Return the zones in which the next instance may be launched. The guide does not say which of them AWS takes."""
     fewest = min(map(instances.count, zones))
     return sorted(zone for zone in zones if instances.count(zone) == fewest)
 
 
-def fullest(instances: Sequence[str], zones: Collection[str]) -> list[str]:
+def fullest_zones(instances: Sequence[str], zones: Collection[str]) -> list[str]:
     """Return those of `zones` in which an instance may be terminated."""
     most = max(map(instances.count, zones))
     return sorted(zone for zone in set(zones) if instances.count(zone) == most)

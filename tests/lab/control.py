@@ -8,20 +8,20 @@ from tests.lab.machines import Machine
 from tests.lab.region import Region
 
 
-def obey(region: Region, command: str, arguments: Mapping[str, Any]) -> Any:
+def handle_control_command(region: Region, command: str, arguments: Mapping[str, Any]) -> Any:
     """Carry out one command. The result is JSON. Raises LabError with a sentence."""
     if command == "machines":
-        return [describe(region, machine) for machine in list(region.machines.values())]
+        return [describe_machine(region, machine) for machine in list(region.machines.values())]
     if command == "scale":
-        return scale(region, arguments["group"], int(arguments["size"]))
-    if command in ON_MACHINE:
+        return scale_group(region, arguments["group"], int(arguments["size"]))
+    if command in MACHINE_COMMANDS:
         machine = region.machine(arguments["machine"])
-        ON_MACHINE[command](region, machine)
-        return describe(region, machine)
-    raise LabError(f"the lab knows no command {command!r}: machines, scale, {', '.join(ON_MACHINE)}")
+        MACHINE_COMMANDS[command](region, machine)
+        return describe_machine(region, machine)
+    raise LabError(f"the lab knows no command {command!r}: machines, scale, {', '.join(MACHINE_COMMANDS)}")
 
 
-def describe(region: Region, machine: Machine) -> dict[str, Any]:
+def describe_machine(region: Region, machine: Machine) -> dict[str, Any]:
     answer = machine.answer()
     return {
         "instance": machine.instance_id,
@@ -35,7 +35,7 @@ def describe(region: Region, machine: Machine) -> dict[str, Any]:
     }
 
 
-def scale(region: Region, name: str, size: int) -> dict[str, Any]:
+def scale_group(region: Region, name: str, size: int) -> dict[str, Any]:
     group = next((group for group in region.groups.values() if name in ("", group.plan.name)), None)
     if group is None:
         raise LabError(f"no group {name!r}: there is {', '.join(group.plan.name for group in region.groups.values())}")
@@ -43,7 +43,7 @@ def scale(region: Region, name: str, size: int) -> dict[str, Any]:
     return {"group": group.plan.name, "desired": size}
 
 
-ON_MACHINE: dict[str, Callable[[Region, Machine], None]] = {
+MACHINE_COMMANDS: dict[str, Callable[[Region, Machine], None]] = {
     "terminate": lambda region, machine: region.terminate(machine),
     "take": lambda region, machine: region.take(machine),
     "kill": lambda region, machine: machine.kill_server(),

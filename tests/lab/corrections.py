@@ -26,7 +26,7 @@ from moto.servicequotas.responses import ServiceQuotasResponse
 
 
 @contextmanager
-def corrected() -> Iterator[None]:
+def apply_moto_corrections() -> Iterator[None]:
     """Apply the corrections to moto inside this block."""
     hook, version = LifecycleHook.__init__, LaunchTemplate.create_version
     put_bucket, update = S3Response._bucket_response_put, FakeAutoScalingGroup.update
@@ -36,18 +36,18 @@ def corrected() -> Iterator[None]:
         hook(self, *arguments)
         self.role_arn = self.notification_target_arn = None
 
-    def updated(group: FakeAutoScalingGroup, **told: Any) -> None:
+    def updated(group: FakeAutoScalingGroup, **given: Any) -> None:
         """UpdateAutoScalingGroup changes only what the call names. moto would forget the mixed instances policy."""
         kept = group.mixed_instances_policy
-        update(group, **told)
-        if not (told["launch_template"] or told["launch_config_name"] or told["mixed_instances_policy"]):
+        update(group, **given)
+        if not (given["launch_template"] or given["launch_config_name"] or given["mixed_instances_policy"]):
             group.mixed_instances_policy = kept
 
     def version_of(self: LaunchTemplate, data: dict[str, Any], description: str) -> Any:
         """The template's own tags are not part of its data. User data is base64 in each version, not only in the first."""
         specifications = [spec for spec in data.get("TagSpecifications", ()) if spec["ResourceType"] != "launch-template"]
-        told = data.get("UserData")
-        user_data = Base64EncodedString(told) if isinstance(told, str) else told
+        given = data.get("UserData")
+        user_data = Base64EncodedString(given) if isinstance(given, str) else given
         return version(self, {**data, "TagSpecifications": specifications, "UserData": user_data}, description)
 
     def tagged(response: S3Response, request: Any, bucket_name: str, querystring: Any) -> Any:
@@ -55,8 +55,8 @@ def corrected() -> Iterator[None]:
         known = bucket_name in response.backend.buckets
         result = put_bucket(response, request, bucket_name, querystring)
         if not known and bucket_name in response.backend.buckets and response.body:
-            told = xmltodict.parse(response.body, force_list=("Tag",))["CreateBucketConfiguration"].get("Tags") or {"Tag": []}
-            response.backend.put_bucket_tagging(bucket_name, {tag["Key"]: tag["Value"] for tag in told["Tag"]})
+            given = xmltodict.parse(response.body, force_list=("Tag",))["CreateBucketConfiguration"].get("Tags") or {"Tag": []}
+            response.backend.put_bucket_tagging(bucket_name, {tag["Key"]: tag["Value"] for tag in given["Tag"]})
         return result
 
     def permission(bucket: FakeBucket, action: str, resource: str) -> Any:
@@ -65,8 +65,8 @@ def corrected() -> Iterator[None]:
 
     def description(rule: SecurityGroupRule) -> str | None:
         """Return the description also of a rule that names a security group."""
-        found: str | None = rule.ip_range.get("Description") or rule.source_group.get("Description")
-        return found
+        text: str | None = rule.ip_range.get("Description") or rule.source_group.get("Description")
+        return text
 
     def referenced(rule: SecurityGroupRule) -> Mapping[str, str] | None:
         """Leave out the owner. The provider does not know its own account here, and takes every owner for another account."""
@@ -91,7 +91,7 @@ def corrected() -> Iterator[None]:
         (ElasticBlockStore, "get_ebs_default_kms_key_id", default_key),
         (ServiceQuotasResponse, "get_aws_default_service_quota", default_quota),
         (IAMBackend, "remove_role_from_instance_profile", removed),
-        (route53, "create_route53_zone_id", lambda **told: f"Z{zone_id(**told)}"),  # as in AWS
+        (route53, "create_route53_zone_id", lambda **given: f"Z{zone_id(**given)}"),  # as in AWS
         (LifecycleHook, "__init__", without_target),
         (FakeAutoScalingGroup, "update", updated),
         (LaunchTemplate, "create_version", version_of),

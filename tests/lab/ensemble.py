@@ -7,11 +7,11 @@ from typing import Any, NamedTuple
 
 CLIENT_PORT = 2181
 
-QUIET = logging.getLogger("zkboot-lab-kazoo")  # a lost connection is normal here and is not logged
-QUIET.disabled = True
+QUIET_LOGGER = logging.getLogger("zkboot-lab-kazoo")  # a lost connection is normal here and is not logged
+QUIET_LOGGER.disabled = True
 
 
-class Answer(NamedTuple):
+class SrvrResponse(NamedTuple):
     """A server's answer to `srvr`."""
 
     mode: str  # leader, follower, observer, standalone
@@ -28,24 +28,24 @@ class Member(NamedTuple):
     role: str
 
 
-def ask(address: str, timeout: float = 1.0, port: int = CLIENT_PORT) -> Answer | None:
+def query_srvr(address: str, timeout: float = 1.0, port: int = CLIENT_PORT) -> SrvrResponse | None:
     """Send `srvr` to one server. Returns None if the server does not answer or does not serve."""
-    text = _send(b"srvr", address, timeout, port)
+    text = _send_four_letter_word(b"srvr", address, timeout, port)
     names = ("Mode", "Zxid", "Node count", "Zookeeper version")
-    found = [match[1] for name in names if (match := re.search(rf"^{name}: ([^-\n]*)", text, re.MULTILINE))]
-    if len(found) < len(names):
+    values = [match[1] for name in names if (match := re.search(rf"^{name}: ([^-\n]*)", text, re.MULTILINE))]
+    if len(values) < len(names):
         return None
-    mode, zxid, nodes, version = found
-    return Answer(mode, int(zxid, 16), int(nodes), version)
+    mode, zxid, nodes, version = values
+    return SrvrResponse(mode, int(zxid, 16), int(nodes), version)
 
 
 def count_voters(leader: str) -> int:
     """Return how many voters the leader's configuration has, without a client session. 0 if that server does not lead."""
-    found = re.search(r"^zk_quorum_size\t(\d+)", _send(b"mntr", leader, 1.0, CLIENT_PORT), re.MULTILINE)
-    return int(found[1]) if found else 0
+    match = re.search(r"^zk_quorum_size\t(\d+)", _send_four_letter_word(b"mntr", leader, 1.0, CLIENT_PORT), re.MULTILINE)
+    return int(match[1]) if match else 0
 
 
-def _send(word: bytes, address: str, timeout: float, port: int) -> str:
+def _send_four_letter_word(word: bytes, address: str, timeout: float, port: int) -> str:
     """Send a four-letter word to a server and return its answer, or "" if there is none."""
     try:
         with socket.create_connection((address, port), timeout) as connection:
@@ -56,17 +56,17 @@ def _send(word: bytes, address: str, timeout: float, port: int) -> str:
         return ""
 
 
-def configuration(address: str, port: int = CLIENT_PORT, **more: Any) -> tuple[int, tuple[Member, ...]]:
+def read_configuration(address: str, port: int = CLIENT_PORT, **more: Any) -> tuple[int, tuple[Member, ...]]:
     """Return the version and the members that a serving server shows in /zookeeper/config.
 
     `more` are options of the client. Raises kazoo's errors.
     """
     with client(address, 5.0, port, **more) as session:
         session.add_auth_async("digest", "reader:reader").get(timeout=5.0)  # as docs/clients.md says
-        return parse(session.get("/zookeeper/config")[0].decode())
+        return parse_configuration(session.get("/zookeeper/config")[0].decode())
 
 
-def parse(text: str) -> tuple[int, tuple[Member, ...]]:
+def parse_configuration(text: str) -> tuple[int, tuple[Member, ...]]:
     version = re.search(r"^version=(\w+)$", text, re.MULTILINE)
     lines = re.findall(r"^server\.(\d+)=([^:]+):\d+:\d+:(\w+);", text, re.MULTILINE)
     members = tuple(sorted(Member(int(number), address, role) for number, address, role in lines))
@@ -79,7 +79,7 @@ class client:
     def __init__(self, address: str, timeout: float = 10.0, port: int = CLIENT_PORT, **more: Any) -> None:
         from kazoo.client import KazooClient
 
-        self._client = KazooClient(f"{address}:{port}", timeout=timeout, logger=QUIET, **more)
+        self._client = KazooClient(f"{address}:{port}", timeout=timeout, logger=QUIET_LOGGER, **more)
         self._timeout = timeout
 
     def __enter__(self) -> Any:

@@ -8,12 +8,12 @@ from types import TracebackType
 from typing import Any, NamedTuple
 from xml.etree import ElementTree
 
-from tests.lab.iam import Call
+from tests.lab.iam import ApiCall
 
 Environ = Mapping[str, Any]
 
 
-class Answer(NamedTuple):
+class HttpResponse(NamedTuple):
     """One complete HTTP answer."""
 
     status: str  # "200 OK"
@@ -22,7 +22,7 @@ class Answer(NamedTuple):
     pieces: Iterator[bytes] | None = None  # the body in pieces, if it is not sent at once
 
 
-class Dropped(Exception):
+class ConnectionDropped(Exception):
     """The connection ends here without an answer."""
 
 
@@ -36,7 +36,7 @@ class Fault:
 
     def __init__(
         self,
-        effect: "Effect",
+        effect: "FaultEffect",
         machines: tuple[str, ...] = (),
         calls: str = "*",
         times: int = 0,
@@ -51,7 +51,7 @@ class Fault:
         self._times = times
         self._lock = threading.Lock()
 
-    def meets(self, who: str, call: Call, environ: Environ) -> bool:
+    def meets(self, who: str, call: ApiCall, environ: Environ) -> bool:
         """Return whether the fault affects this request, and count the request."""
         if who == "admin" or self.ended.is_set() or not fnmatchcase(call.action, self.calls) or not self.only(environ):
             return False
@@ -75,56 +75,56 @@ class Fault:
         self.end()
 
 
-Effect = Callable[[Fault, Call, Callable[[], Answer]], Answer]
+FaultEffect = Callable[[Fault, ApiCall, Callable[[], HttpResponse]], HttpResponse]
 
-NO_ANSWER_AT_MOST = 300.0  # seconds after which a hanging request ends
-PIECE = 128 << 10  # bytes of a slow answer
+MAX_HANG_SECONDS = 300.0  # seconds after which a hanging request ends
+SLOW_CHUNK_BYTES = 128 << 10  # bytes of a slow answer
 
 
-def refuse(fault: Fault, call: Call, carry_out: Callable[[], Answer]) -> Answer:
+def drop_connection(fault: Fault, call: ApiCall, carry_out: Callable[[], HttpResponse]) -> HttpResponse:
     """Close the connection at once."""
-    raise Dropped
+    raise ConnectionDropped
 
 
-def hang(fault: Fault, call: Call, carry_out: Callable[[], Answer]) -> Answer:
+def hang(fault: Fault, call: ApiCall, carry_out: Callable[[], HttpResponse]) -> HttpResponse:
     """Give no answer, like a black hole in the network. The client's own timeout ends the request."""
-    fault.ended.wait(NO_ANSWER_AT_MOST)
-    raise Dropped
+    fault.ended.wait(MAX_HANG_SECONDS)
+    raise ConnectionDropped
 
 
-def lose_answer(fault: Fault, call: Call, carry_out: Callable[[], Answer]) -> Answer:
+def lose_answer(fault: Fault, call: ApiCall, carry_out: Callable[[], HttpResponse]) -> HttpResponse:
     """Carry out the request, but lose the answer."""
     carry_out()
-    raise Dropped
+    raise ConnectionDropped
 
 
-def slow(fault: Fault, call: Call, carry_out: Callable[[], Answer]) -> Answer:
+def send_slowly(fault: Fault, call: ApiCall, carry_out: Callable[[], HttpResponse]) -> HttpResponse:
     """Send the body in small pieces, one a second. When the fault ends, send the rest at once."""
     answer = carry_out()
-    return answer._replace(pieces=dripping(fault, answer.body))
+    return answer._replace(pieces=slow_chunks(fault, answer.body))
 
 
-def dripping(fault: Fault, body: bytes) -> Iterator[bytes]:
-    for start in range(0, len(body), PIECE):
+def slow_chunks(fault: Fault, body: bytes) -> Iterator[bytes]:
+    for start in range(0, len(body), SLOW_CHUNK_BYTES):
         fault.ended.wait(1.0)
-        yield body[start : start + PIECE]
+        yield body[start : start + SLOW_CHUNK_BYTES]
 
 
-def deny(fault: Fault, call: Call, carry_out: Callable[[], Answer]) -> Answer:
+def deny(fault: Fault, call: ApiCall, carry_out: Callable[[], HttpResponse]) -> HttpResponse:
     return error_answer(call, "AccessDenied", f"not authorized to perform: {call.action} (a fault of the lab)")
 
 
-def throttle(fault: Fault, call: Call, carry_out: Callable[[], Answer]) -> Answer:
+def throttle(fault: Fault, call: ApiCall, carry_out: Callable[[], HttpResponse]) -> HttpResponse:
     """Answer "slower" in each service's own way, from "Common errors" in the API references."""
     code = {"s3": "SlowDown", "ec2": "RequestLimitExceeded", "query": "Throttling", "json": "ThrottlingException"}[call.protocol]
     return error_answer(call, code, "Rate exceeded (a fault of the lab)")
 
 
-def unavailable(fault: Fault, call: Call, carry_out: Callable[[], Answer]) -> Answer:
+def unavailable(fault: Fault, call: ApiCall, carry_out: Callable[[], HttpResponse]) -> HttpResponse:
     return error_answer(call, "ServiceUnavailable", "try again later (a fault of the lab)")
 
 
-def conflict(fault: Fault, call: Call, carry_out: Callable[[], Answer]) -> Answer:
+def conflict(fault: Fault, call: ApiCall, carry_out: Callable[[], HttpResponse]) -> HttpResponse:
     """Answer 409 to a conditional write, as S3 does if a concurrent operation on the same key interferes.
 
     Nothing is written (S3, "Conditional writes").
@@ -134,7 +134,7 @@ def conflict(fault: Fault, call: Call, carry_out: Callable[[], Answer]) -> Answe
     )
 
 
-def not_there_yet(fault: Fault, call: Call, carry_out: Callable[[], Answer]) -> Answer:
+def answer_no_such_key(fault: Fault, call: ApiCall, carry_out: Callable[[], HttpResponse]) -> HttpResponse:
     """Answer that an existing object does not exist.
 
     S3 may do this for up to 15 minutes after versioning was enabled ("Enabling versioning on buckets").
@@ -142,32 +142,32 @@ def not_there_yet(fault: Fault, call: Call, carry_out: Callable[[], Answer]) -> 
     return error_answer(call, "NoSuchKey", "The specified key does not exist. (a fault of the lab)")
 
 
-def disruption(instance_ids: Collection[str]) -> "Effect":
+def zone_disruption(instance_ids: Collection[str]) -> "FaultEffect":
     """DescribeInstances during the disruption of a zone ("DescribeInstances" in EC2's API reference).
 
     A call that names only instances in other zones works normally. Every other call fails.
     """
 
-    def effect(fault: Fault, call: Call, carry_out: Callable[[], Answer]) -> Answer:
+    def effect(fault: Fault, call: ApiCall, carry_out: Callable[[], HttpResponse]) -> HttpResponse:
         elsewhere = call.instances and not any(name in instance_ids for name in call.instances)
         return carry_out() if elsewhere else unavailable(fault, call, carry_out)
 
     return effect
 
 
-def leaving_out(instance_id: str) -> "Effect":
+def omit_instance(instance_id: str) -> "FaultEffect":
     """Leave this instance out of EC2's answers, because these are eventually consistent."""
 
-    def effect(fault: Fault, call: Call, carry_out: Callable[[], Answer]) -> Answer:
+    def effect(fault: Fault, call: ApiCall, carry_out: Callable[[], HttpResponse]) -> HttpResponse:
         answer = carry_out()
         tree = ElementTree.fromstring(answer.body)
         for reservations in tree.findall(".//{*}reservationSet"):
-            for one in list(reservations):
-                if instance_id in [name.text for name in one.findall(".//{*}instanceId")]:
-                    reservations.remove(one)
+            for reservation in list(reservations):
+                if instance_id in [name.text for name in reservation.findall(".//{*}instanceId")]:
+                    reservations.remove(reservation)
         body = ElementTree.tostring(tree, default_namespace=tree.tag[1:].partition("}")[0])
         headers = [(name, value) for name, value in answer.headers if name.lower() != "content-length"]
-        return Answer(answer.status, headers, body)
+        return HttpResponse(answer.status, headers, body)
 
     return effect
 
@@ -176,7 +176,7 @@ def is_conditional(environ: Environ) -> bool:
     return "HTTP_IF_MATCH" in environ or "HTTP_IF_NONE_MATCH" in environ
 
 
-STATUS = {
+HTTP_STATUS_BY_CODE = {
     "AccessDenied": "403 Forbidden",
     "InvalidClientTokenId": "403 Forbidden",
     "SlowDown": "503 Slow Down",
@@ -185,22 +185,22 @@ STATUS = {
     "ConditionalRequestConflict": "409 Conflict",
     "NoSuchKey": "404 Not Found",
 }
-SAID_BY_EC2 = {"AccessDenied": "UnauthorizedOperation", "InvalidClientTokenId": "AuthFailure"}
-SAID_IN_JSON = {"AccessDenied": "AccessDeniedException", "InvalidClientTokenId": "UnrecognizedClientException"}
+EC2_ERROR_CODES = {"AccessDenied": "UnauthorizedOperation", "InvalidClientTokenId": "AuthFailure"}
+JSON_ERROR_CODES = {"AccessDenied": "AccessDeniedException", "InvalidClientTokenId": "UnrecognizedClientException"}
 
 
-def error_answer(call: Call, code: str, message: str) -> Answer:
+def error_answer(call: ApiCall, code: str, message: str) -> HttpResponse:
     """Return an error in the format of the call's service (botocore's parsers of ec2, query, json and rest-xml)."""
-    status = STATUS.get(code, "400 Bad Request")
+    status = HTTP_STATUS_BY_CODE.get(code, "400 Bad Request")
     if call.protocol == "json":
-        body = json.dumps({"__type": SAID_IN_JSON.get(code, code), "message": message})
-        return Answer(status, [("Content-Type", "application/x-amz-json-1.1")], body.encode())
+        body = json.dumps({"__type": JSON_ERROR_CODES.get(code, code), "message": message})
+        return HttpResponse(status, [("Content-Type", "application/x-amz-json-1.1")], body.encode())
     if call.protocol == "s3":
         text = f"<Error><Code>{code}</Code><Message>{message}</Message><RequestId>lab</RequestId></Error>"
     elif call.protocol == "ec2":
-        error = f"<Error><Code>{SAID_BY_EC2.get(code, code)}</Code><Message>{message}</Message></Error>"
+        error = f"<Error><Code>{EC2_ERROR_CODES.get(code, code)}</Code><Message>{message}</Message></Error>"
         text = f"<Response><Errors>{error}</Errors><RequestID>lab</RequestID></Response>"
     else:
         error = f"<Error><Type>Sender</Type><Code>{code}</Code><Message>{message}</Message></Error>"
         text = f"<ErrorResponse>{error}<RequestId>lab</RequestId></ErrorResponse>"
-    return Answer(status, [("Content-Type", "text/xml")], b'<?xml version="1.0" encoding="UTF-8"?>' + text.encode())
+    return HttpResponse(status, [("Content-Type", "text/xml")], b'<?xml version="1.0" encoding="UTF-8"?>' + text.encode())

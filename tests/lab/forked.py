@@ -17,17 +17,17 @@ from collections.abc import Callable, Mapping, Sequence
 from importlib import import_module
 from typing import NoReturn
 
-SERVICES = {  # each AWS service, with one of its calls that lists by pages, if zkboot makes one
+PRELOADED_SERVICES = {  # each AWS service, with one of its calls that lists by pages, if zkboot makes one
     "s3": "list_objects_v2",
     "ec2": "describe_instances",
     "autoscaling": "describe_auto_scaling_groups",
     "ssm": "",
 }
-MODULES = ("_strptime", "encodings.idna", "jinja2", "kazoo.client", "tests.lab.node")
-LONGEST = 65536  # bytes, of a command line
+PRELOADED_MODULES = ("_strptime", "encodings.idna", "jinja2", "kazoo.client", "tests.lab.node")
+MAX_COMMAND_BYTES = 65536  # bytes, of a command line
 
 
-def socket_of(init: int) -> str:
+def init_socket_address(init: int) -> str:
     """Return the abstract address (unix(7)) of a machine's init. The address ends with the init."""
     return f"\0zkboot-lab-{init}"
 
@@ -42,13 +42,13 @@ def preload() -> None:
     import zkboot
 
     own = (module.name for module in pkgutil.walk_packages(zkboot.__path__, "zkboot.") if ".legacy" not in module.name)
-    for module in (*MODULES, *own):
+    for module in (*PRELOADED_MODULES, *own):
         import_module(module)
     from zkboot.aws.session import _get_shared_model_loader
 
     core = botocore.session.get_session()
     core.register_component("data_loader", _get_shared_model_loader())
-    for service, paged in SERVICES.items():
+    for service, paged in PRELOADED_SERVICES.items():
         client = boto3.session.Session("nobody", "nothing", region_name="eu-west-1", botocore_session=core).client(service)
         if paged:
             client.get_paginator(paged)
@@ -56,7 +56,7 @@ def preload() -> None:
     gc.freeze()  # otherwise a fork that looks at the init's objects copies their memory
 
 
-def become(arguments: Sequence[str], environment: Mapping[str, str], files: Sequence[int], folder: str) -> NoReturn:
+def run_zkboot_in_fork(arguments: Sequence[str], environment: Mapping[str, str], files: Sequence[int], folder: str) -> NoReturn:
     """Become this zkboot process in a fork of the init, and drop the init's own state.
 
     `files` are standard input, output and error.
@@ -68,23 +68,23 @@ def become(arguments: Sequence[str], environment: Mapping[str, str], files: Sequ
     signal.set_wakeup_fd(-1)
     for number in (signal.SIGCHLD, signal.SIGTERM, signal.SIGUSR1):
         signal.signal(number, signal.SIG_DFL)
-    settle(files, folder)
+    reset_files_and_cwd(files, folder)
     os.environ.clear()
     os.environ.update(environment)
     random.seed()
     sys.argv = ["zkboot", *arguments]
-    end(run(node.main))
+    exit_without_cleanup(run_to_exit_code(node.main))
 
 
-def settle(files: Sequence[int], folder: str) -> None:
+def reset_files_and_cwd(files: Sequence[int], folder: str) -> None:
     """Keep only these files open, numbered from 0, and change to this working directory."""
-    for place, file in enumerate(files):
-        os.dup2(file, place)
+    for descriptor, file in enumerate(files):
+        os.dup2(file, descriptor)
     os.closerange(len(files), max(map(int, os.listdir("/proc/self/fd"))) + 1)
     os.chdir(folder)
 
 
-def run(program: Callable[[], int | None]) -> int:
+def run_to_exit_code(program: Callable[[], int | None]) -> int:
     """Run the program to its end and return its exit code."""
     import traceback
 
@@ -97,7 +97,7 @@ def run(program: Callable[[], int | None]) -> int:
         return 1
 
 
-def end(code: int) -> NoReturn:
+def exit_without_cleanup(code: int) -> NoReturn:
     """End the process as the interpreter does, but without freeing the init's imported modules.
 
     Freeing them took ten times as long as a short cycle.
@@ -112,10 +112,10 @@ def end(code: int) -> NoReturn:
     os._exit(code)
 
 
-def ask(init: int, arguments: Sequence[str]) -> int:
+def request_zkboot_from_init(init: int, arguments: Sequence[str]) -> int:
     """Ask the init to run zkboot. Returns the exit status in the form of subprocess."""
     with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as connection:
-        connection.connect(socket_of(init))
+        connection.connect(init_socket_address(init))
         socket.send_fds(connection, [json.dumps([os.getcwd(), *arguments]).encode()], [0, 1, 2])
         return int(connection.recv(16) or 1)
 
@@ -123,6 +123,6 @@ def ask(init: int, arguments: Sequence[str]) -> int:
 if __name__ == "__main__":
     for number in (signal.SIGINT, signal.SIGPIPE):  # restore the system's default handling, which Python changes
         signal.signal(number, signal.SIG_DFL)
-    if (code := ask(int(os.environ["ZKBOOT_LAB_INIT"]), sys.argv[1:])) < 0:
+    if (code := request_zkboot_from_init(int(os.environ["ZKBOOT_LAB_INIT"]), sys.argv[1:])) < 0:
         os.kill(os.getpid(), -code)
     sys.exit(code)

@@ -15,11 +15,11 @@ from werkzeug.serving import make_server
 
 from tests.lab import deploying, iam, monitoring
 from tests.lab.errors import LabError
-from tests.lab.faults import Answer, Dropped, Fault, error_answer, is_conditional
+from tests.lab.faults import ConnectionDropped, Fault, HttpResponse, error_answer, is_conditional
 
-CONTROL = "/_lab/"  # the commands of `python -m tests.lab`, at the same address as AWS
+CONTROL_PATH = "/_lab/"  # the commands of `python -m tests.lab`, at the same address as AWS
 
-Control = Callable[[str, dict[str, Any]], Any]
+ControlHandler = Callable[[str, dict[str, Any]], Any]
 
 
 class Moto(DomainDispatcherApplication):
@@ -44,7 +44,7 @@ class Gateway:
     `calls` counts each (instance id or "admin", "service:Action"), also refused calls.
     """
 
-    def __init__(self, address: str, port: int, control: Control) -> None:
+    def __init__(self, address: str, port: int, control: ControlHandler) -> None:
         self.calls: Counter[tuple[str, str]] = Counter()
         self.refused: list[str] = []  # the message of each refusal by IAM
         self.faults: list[Fault] = []
@@ -52,7 +52,7 @@ class Gateway:
         self._lock = threading.Lock()
         # moto checks a condition and then writes, so two writes could both succeed. Its IAM fails if calls overlap.
         self._alone = threading.Lock()
-        self._answered: dict[str, Answer] = {}  # see `_once`
+        self._answered: dict[str, HttpResponse] = {}  # see `_once`
         self._server = make_server(address, port, self, threaded=True, request_handler=QuietHandler)
         self.url = f"http://{address}:{self._server.port}"
         self._thread = threading.Thread(target=self._server.serve_forever, kwargs={"poll_interval": 0.05}, daemon=True)
@@ -75,15 +75,15 @@ class Gateway:
 
     def __call__(self, environ: dict[str, Any], start_response: Any) -> Iterable[bytes]:
         if len(read_body(environ)) < int(environ.get("CONTENT_LENGTH") or 0):  # the caller died while it sent the request
-            drop(environ)
+            abort_connection(environ)
         try:
             answer = self._once(environ)
-        except Dropped:
-            drop(environ)
+        except ConnectionDropped:
+            abort_connection(environ)
         start_response(answer.status, answer.headers)
         return answer.pieces or [answer.body]
 
-    def _once(self, environ: dict[str, Any]) -> Answer:
+    def _once(self, environ: dict[str, Any]) -> HttpResponse:
         """Answer a repeated call with the stored answer, so that the call creates nothing twice.
 
         On a busy machine, Go's SDK may drop an answer and repeat the call.
@@ -94,17 +94,17 @@ class Gateway:
             self._answered[call] = answer
         return answer
 
-    def _answer(self, environ: dict[str, Any]) -> Answer:
-        if environ["PATH_INFO"].startswith(CONTROL):
-            return self._controlled(environ)
-        if monitoring.spoken(environ):
-            return monitoring.told_as_query(environ, read_body(environ), self._answer)
+    def _answer(self, environ: dict[str, Any]) -> HttpResponse:
+        if environ["PATH_INFO"].startswith(CONTROL_PATH):
+            return self._answer_control_command(environ)
+        if monitoring.is_cbor_request(environ):
+            return monitoring.forward_as_query(environ, read_body(environ), self._answer)
         try:
-            call = iam.call_of(environ, read_body(environ))
+            call = iam.parse_call(environ, read_body(environ))
         except ValueError:
-            return Answer("403 Forbidden", [], b"the lab's AWS serves signed requests only (Signature Version 4)")
+            return HttpResponse("403 Forbidden", [], b"the lab's AWS serves signed requests only (Signature Version 4)")
         try:
-            caller = iam.caller_of(call)
+            caller = iam.authenticate(call)
             with self._lock:
                 self.calls[caller.name, call.action] += 1
             for fault in self.faults:
@@ -115,24 +115,24 @@ class Gateway:
             self.refused.append(str(refused))
             return error_answer(call, refused.code, str(refused))
 
-    def _carry_out(self, environ: dict[str, Any], call: iam.Call, caller: iam.Caller) -> Answer:
-        for needed in deploying.checks(call, environ, read_body(environ)):
+    def _carry_out(self, environ: dict[str, Any], call: iam.ApiCall, caller: iam.Caller) -> HttpResponse:
+        for needed in deploying.required_permissions(call, environ, read_body(environ)):
             iam.authorize(needed, caller)
         if caller.account != iam.ACCOUNT:
             environ["HTTP_X_MOTO_ACCOUNT_ID"] = caller.account
         with self._alone if is_conditional(environ) or call.action.startswith("iam:") else nullcontext():
-            answer = run(MOTO, environ)
-        if call.action == "s3:GetObject" and answer.status.startswith("404") and not iam.may_list(call, caller):
+            answer = run_wsgi(MOTO, environ)
+        if call.action == "s3:GetObject" and answer.status.startswith("404") and not iam.may_list_bucket(call, caller):
             return error_answer(call, "AccessDenied", "Access Denied")
         return answer
 
-    def _controlled(self, environ: dict[str, Any]) -> Answer:
-        command = environ["PATH_INFO"].removeprefix(CONTROL)
+    def _answer_control_command(self, environ: dict[str, Any]) -> HttpResponse:
+        command = environ["PATH_INFO"].removeprefix(CONTROL_PATH)
         try:
             result = self._control(command, json.loads(read_body(environ) or b"{}"))
         except (LabError, LookupError) as error:
-            return Answer("400 Bad Request", [("Content-Type", "text/plain")], str(error).encode())
-        return Answer("200 OK", [("Content-Type", "application/json")], json.dumps(result).encode())
+            return HttpResponse("400 Bad Request", [("Content-Type", "text/plain")], str(error).encode())
+        return HttpResponse("200 OK", [("Content-Type", "application/json")], json.dumps(result).encode())
 
 
 def read_body(environ: dict[str, Any]) -> bytes:
@@ -142,7 +142,7 @@ def read_body(environ: dict[str, Any]) -> bytes:
     return body
 
 
-def run(application: Any, environ: dict[str, Any]) -> Answer:
+def run_wsgi(application: Any, environ: dict[str, Any]) -> HttpResponse:
     """Run a WSGI application and return its complete answer."""
     head: list[Any] = []
     parts = application(environ, lambda status, headers, error=None: head.extend((status, headers)))
@@ -151,10 +151,10 @@ def run(application: Any, environ: dict[str, Any]) -> Answer:
     finally:
         if hasattr(parts, "close"):
             parts.close()
-    return Answer(head[0], head[1], body)
+    return HttpResponse(head[0], head[1], body)
 
 
-def drop(environ: dict[str, Any]) -> NoReturn:
+def abort_connection(environ: dict[str, Any]) -> NoReturn:
     """End the connection without sending a byte. werkzeug takes this error for a client that has disconnected."""
     environ["werkzeug.socket"].shutdown(socket.SHUT_RDWR)
     raise ConnectionResetError

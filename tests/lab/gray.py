@@ -19,28 +19,28 @@ from kazoo.protocol.serialization import Create
 from kazoo.security import OPEN_ACL_UNSAFE
 
 from tests.lab import ensemble
-from tests.lab.processes import stat
-from tests.lab.stream import records
+from tests.lab.processes import state_and_parent
+from tests.lab.stream import read_log_entries
 from zkboot.zookeeper.file_formats import data_files
 
 # The beginnings of the names of ZooKeeper's threads
-REQUESTS_OF_A_LEADER, REQUESTS_OF_A_FOLLOWER = "ProcessThread", "FollowerRequest"
-COMMITS, FSYNC = "CommitProcessor", "SyncThread"
+LEADER_REQUEST_THREAD, FOLLOWER_REQUEST_THREAD = "ProcessThread", "FollowerRequest"
+COMMIT_THREAD, FSYNC_THREAD = "CommitProcessor", "SyncThread"
 
 SYSCALL, SEIZE, INTERRUPT, MARK_SYSCALLS = 24, 0x4206, 0x4207, 1  # of ptrace(2)
-THREADS_TOO = 0x40000000  # __WALL of waitpid(2)
+WAIT_ALL_THREADS = 0x40000000  # __WALL of waitpid(2)
 PIDFD_OPEN, PIDFD_GETFD = 434, 438  # system calls
 LIBC = ctypes.CDLL(None, use_errno=True)
 
 
 @contextmanager
-def stuck(pid: int, name: str, seconds: float | None = None) -> Iterator[None]:
+def stall_thread(pid: int, name: str, seconds: float | None = None) -> Iterator[None]:
     """Stall the server's thread of this name inside the block. Raises PermissionError.
 
     With `seconds`, the thread goes on, but each of its system calls takes that long.
     """
     held, over = Future[None](), threading.Event()
-    holder = threading.Thread(target=_hold, args=(_thread_of(pid, name), seconds, held, over), daemon=True)
+    holder = threading.Thread(target=_hold_thread, args=(_find_thread(pid, name), seconds, held, over), daemon=True)
     holder.start()
     try:
         held.result()
@@ -50,7 +50,7 @@ def stuck(pid: int, name: str, seconds: float | None = None) -> Iterator[None]:
         holder.join()
 
 
-def _thread_of(pid: int, name: str) -> int:
+def _find_thread(pid: int, name: str) -> int:
     for task in Path(f"/proc/{pid}/task").iterdir():
         with suppress(OSError):  # it has ended
             if (task / "comm").read_text().startswith(name):
@@ -58,7 +58,7 @@ def _thread_of(pid: int, name: str) -> int:
     raise LookupError(f"process {pid} has no thread {name}")
 
 
-def _hold(thread: int, seconds: float | None, held: Future[None], over: threading.Event) -> None:
+def _hold_thread(thread: int, seconds: float | None, held: Future[None], over: threading.Event) -> None:
     """Stop the thread in a system call. The thread continues when the calling thread ends.
 
     A thread that is stopped in Java code would soon stop the whole JVM.
@@ -66,12 +66,12 @@ def _hold(thread: int, seconds: float | None, held: Future[None], over: threadin
     if LIBC.ptrace(SEIZE, thread, 0, MARK_SYSCALLS):
         held.set_exception(PermissionError(f"ptrace: {os.strerror(ctypes.get_errno())}"))
         return
-    while stat(thread)[0] == "R":  # at work it may hold a lock, and all threads that need it would stand still too
+    while state_and_parent(thread)[0] == "R":  # at work it may hold a lock, and all threads that need it would stand still too
         over.wait(0.001)
     LIBC.ptrace(INTERRUPT, thread, 0, 0)
     held.set_result(None)
     while not over.wait(0.005):
-        changed, status = os.waitpid(thread, THREADS_TOO | os.WNOHANG)
+        changed, status = os.waitpid(thread, WAIT_ALL_THREADS | os.WNOHANG)
         if not changed:
             continue
         if not os.WIFSTOPPED(status):
@@ -94,7 +94,7 @@ def create_container_as_go_does(client: KazooClient, path: str) -> None:
 
 
 @contextmanager
-def containers_as_go_makes_them(address: str) -> Iterator[None]:
+def churn_go_containers(address: str) -> Iterator[None]:
     """Create and delete containers throughout the block, so that the leader predicts wrong digests all the time."""
     over = threading.Event()
 
@@ -116,29 +116,29 @@ def containers_as_go_makes_them(address: str) -> Iterator[None]:
                 writer.join()
 
 
-def falsify(data: Path, truth: bytes) -> None:
+def falsify_log_entry(data: Path, truth: bytes) -> None:
     """Change the data of the log entry that contains `truth`, and give the entry a valid checksum. The server must be stopped."""
-    true = next(one.payload for one in records(data) if truth in one.payload)
+    true = next(entry.payload for entry in read_log_entries(data) if truth in entry.payload)
     false = true.replace(truth, truth.upper())
     for log in data.glob("version-2/log.*"):
         log.write_bytes(log.read_bytes().replace(data_files.encode_record(true), data_files.encode_record(false)))
 
 
 @contextmanager
-def deaf(pid: int, port: int = 3888) -> Iterator[None]:
+def close_election_port(pid: int, port: int = 3888) -> Iterator[None]:
     """Make the server stop listening on its election port. Its established connections stay open."""
-    with stuck(pid, "ListenerHandler"):
+    with stall_thread(pid, "ListenerHandler"):
         process = LIBC.syscall(PIDFD_OPEN, pid, 0)
         for number in os.listdir(f"/proc/{pid}/fd"):
             if (copy := LIBC.syscall(PIDFD_GETFD, process, int(number), 0)) < 0:
                 continue
             try:
-                one = socket.socket(fileno=copy)
+                candidate = socket.socket(fileno=copy)
             except OSError:  # a file
                 os.close(copy)
                 continue
-            with one:
-                if one.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN) and one.getsockname()[1] == port:
-                    one.shutdown(socket.SHUT_RDWR)
+            with candidate:
+                if candidate.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN) and candidate.getsockname()[1] == port:
+                    candidate.shutdown(socket.SHUT_RDWR)
         os.close(process)
         yield

@@ -17,11 +17,13 @@ if TYPE_CHECKING:
     from tests.lab.region import Region
 
 BUCKET = "zkboot-lab"  # the region's own bucket
-ZKBOOT = (sys.executable, "-m", "tests.lab.node")
-DEADLINE = 150.0  # seconds; an idle machine needs only a few, and a long deadline costs nothing if the condition comes true
+ZKBOOT_COMMAND = (sys.executable, "-m", "tests.lab.node")
+TIMEOUT_SECONDS = (
+    150.0  # seconds; an idle machine needs only a few, and a long deadline costs nothing if the condition comes true
+)
 
 
-def nothing_more(index: int) -> Mapping[str, str]:
+def no_extra_environment(index: int) -> Mapping[str, str]:
     return {}
 
 
@@ -38,11 +40,11 @@ class GroupPlan(NamedTuple):
     hooks: bool = True  # launch and termination hooks
     heartbeat_timeout: int = 300  # seconds, of both hooks
     backups: tuple[float, float] = (300.0, 840.0)  # seconds from a boot to the first check of backups, and between checks
-    command: tuple[str, ...] = ZKBOOT
+    command: tuple[str, ...] = ZKBOOT_COMMAND
     aws_region: str = "eu-west-1"
     bucket: str = BUCKET
     forked: bool = True  # zkboot processes are forks of the machine's init (tests/lab/forked.py); False if a test measures time
-    environment: Callable[[int], Mapping[str, str]] = nothing_more
+    environment: Callable[[int], Mapping[str, str]] = no_extra_environment
 
     @property
     def key(self) -> str:
@@ -69,13 +71,15 @@ class Group:
         """Set the desired capacity (SetDesiredCapacity)."""
         autoscaling_backends[ACCOUNT][self.plan.aws_region].set_desired_capacity(self.plan.name, size)
 
-    def new_version(self, settings: Mapping[str, Any] | None = None) -> None:
+    def new_launch_template_version(self, settings: Mapping[str, Any] | None = None) -> None:
         """Give the group a new version of the launch template, with these `settings`. Machines launched from now on use it."""
         if settings is not None:
             self.plan = self.plan._replace(settings=settings)
         data = {"ImageId": "ami-00000001", "InstanceType": "m7g.large"}
-        made = self.region.client("ec2").create_launch_template_version(LaunchTemplateName=self.plan.key, LaunchTemplateData=data)
-        named = {"LaunchTemplateName": self.plan.key, "Version": str(made["LaunchTemplateVersion"]["VersionNumber"])}
+        created = self.region.client("ec2").create_launch_template_version(
+            LaunchTemplateName=self.plan.key, LaunchTemplateData=data
+        )
+        named = {"LaunchTemplateName": self.plan.key, "Version": str(created["LaunchTemplateVersion"]["VersionNumber"])}
         self.region.client("autoscaling").update_auto_scaling_group(AutoScalingGroupName=self.plan.name, LaunchTemplate=named)
 
     def refresh(self, **preferences: Any) -> None:
@@ -89,8 +93,8 @@ class Group:
 
     def last_refresh(self) -> dict[str, Any]:
         """Return AWS's description of the last instance refresh."""
-        told = self.region.client("autoscaling").describe_instance_refreshes(AutoScalingGroupName=self.plan.name)
-        newest: dict[str, Any] = told["InstanceRefreshes"][0]
+        response = self.region.client("autoscaling").describe_instance_refreshes(AutoScalingGroupName=self.plan.name)
+        newest: dict[str, Any] = response["InstanceRefreshes"][0]
         return newest
 
     @property
@@ -135,8 +139,8 @@ class Group:
             looking = any(self.machines[key].server_pid for key, mode in modes.items() if not mode)
             return modes if list(modes.values()).count("leader") == 1 and not looking else {}
 
-        found: dict[str, str] = self.wait_until(settled, f"the servers of {self.plan.name} have a leader")
-        return found
+        stable_modes: dict[str, str] = self.wait_until(settled, f"the servers of {self.plan.name} have a leader")
+        return stable_modes
 
     def members(self) -> tuple[ensemble.Member, ...]:
         """Return the live configuration as a serving member shows it, or () if no member serves."""
@@ -146,7 +150,7 @@ class Group:
         for machine in self.living:
             if machine.answer():
                 try:
-                    return ensemble.configuration(machine.address, machine.client_port, **self.client_options)[1]
+                    return ensemble.read_configuration(machine.address, machine.client_port, **self.client_options)[1]
                 except (KazooException, KazooTimeoutError):
                     continue
         return ()
@@ -154,10 +158,10 @@ class Group:
     def voters(self) -> tuple[ensemble.Member, ...]:
         return tuple(member for member in self.members() if member.role == "participant")
 
-    def tree_count(self) -> int:
+    def count_znodes(self) -> int:
         """Return the number of znodes on the leader."""
-        found: ensemble.Answer = self.wait_until(lambda: self.leader().answer(), "the leader answers")
-        return found.nodes
+        response: ensemble.SrvrResponse = self.wait_until(lambda: self.leader().answer(), "the leader answers")
+        return response.nodes
 
     def serving(self, size: int) -> bool:
         """Return whether exactly `size` machines live and all of them serve as members under one leader.
@@ -184,10 +188,10 @@ class Group:
         states = [state for state in list(self.asg.instance_states) if state.instance.state != "terminated"]
         return [state.lifecycle_state for state in states] == ["InService"] * size
 
-    def wait_serving(self, size: int, deadline: float = DEADLINE) -> None:
+    def wait_serving(self, size: int, deadline: float = TIMEOUT_SECONDS) -> None:
         """Wait until `size` machines serve as members and the group has them in service, with all hooks completed."""
         what = f"{size} machines of {self.plan.name} serve and are in service"
         self.region.wait_until(lambda: self.in_service(size) and self.serving(size), what, deadline)
 
-    def wait_until(self, condition: Callable[[], object], what: str, deadline: float = DEADLINE) -> Any:
+    def wait_until(self, condition: Callable[[], object], what: str, deadline: float = TIMEOUT_SECONDS) -> Any:
         return self.region.wait_until(condition, what, deadline)

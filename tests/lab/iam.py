@@ -28,12 +28,12 @@ ADMIN_SECRET = "lab"
 OTHER_ACCOUNT = "210987654321"  # it has only buckets
 OTHER_ADMIN_KEY = "AKIALABOTHERACCOUNT0"
 
-EACH = "ForAllValues:"  # before a condition's operator: it must hold for each value of the key
-OPPOSITES = {"StringNotEquals": "StringEquals", "StringNotLike": "StringLike"}
+FOR_ALL_VALUES = "ForAllValues:"  # before a condition's operator: it must hold for each value of the key
+NEGATED_OPERATORS = {"StringNotEquals": "StringEquals", "StringNotLike": "StringLike"}
 IAM_PREFIX = {"monitoring": "cloudwatch"}  # signing name -> the prefix of its actions, if they differ
 
 
-class Call(NamedTuple):
+class ApiCall(NamedTuple):
     """One API call as IAM sees it."""
 
     key: str  # the caller's access key id
@@ -46,17 +46,17 @@ class Call(NamedTuple):
     instances: tuple[str, ...] = ()  # the ids that a call to EC2 names
 
 
-def call_of(environ: Mapping[str, Any], body: bytes) -> Call:
+def parse_call(environ: Mapping[str, Any], body: bytes) -> ApiCall:
     """Read the call from a request. Raises ValueError if the request has no signature of version 4."""
     instances: tuple[str, ...] = ()
     key, _, region, service, _ = environ.get("HTTP_AUTHORIZATION", "").partition("Credential=")[2].split(",")[0].split("/")
     query = {name: values[0] for name, values in parse_qs(environ.get("QUERY_STRING", ""), keep_blank_values=True).items()}
     if service == "route53":
-        action, resources, context = _route53(environ, body)
+        action, resources, context = _parse_route53_call(environ, body)
         protocol = "query"
     elif service == "s3":
-        action, resources, context = _s3(environ, query)
-        context |= {key: environ[header] for header, key in S3_HEADERS.items() if header in environ}
+        action, resources, context = _parse_s3_call(environ, query)
+        context |= {key: environ[header] for header, key in S3_HEADER_CONDITION_KEYS.items() if header in environ}
         if environ["REQUEST_METHOD"] == "POST" and "delete" in query:  # S3 checks the right to delete each object
             keys = re.findall(r"<Key>([^<]*)</Key>", body.decode())
             action = "DeleteObjectVersion" if b"<VersionId>" in body else "DeleteObject"
@@ -66,17 +66,17 @@ def call_of(environ: Mapping[str, Any], body: bytes) -> Call:
         protocol = "s3"
     elif target := environ.get("HTTP_X_AMZ_TARGET"):
         action, protocol = target.rpartition(".")[2], "json"
-        resources, context = _resources(service, action, region, json.loads(body or b"{}"))
+        resources, context = _resources_and_context(service, action, region, json.loads(body or b"{}"))
     else:
         form = {name: values[0] for name, values in parse_qs(body.decode(), keep_blank_values=True).items()} or query
         action, protocol = form.get("Action", "Unknown"), "ec2" if service == "ec2" else "query"
-        resources, context = _resources(service, action, region, form)
+        resources, context = _resources_and_context(service, action, region, form)
         instances = tuple(value for name, value in form.items() if name.startswith("InstanceId."))
     name = f"{IAM_PREFIX.get(service, service)}:{action}"
-    return Call(key, environ.get("HTTP_X_AMZ_SECURITY_TOKEN", ""), region, name, resources, context, protocol, instances)
+    return ApiCall(key, environ.get("HTTP_X_AMZ_SECURITY_TOKEN", ""), region, name, resources, context, protocol, instances)
 
 
-def _s3(environ: Mapping[str, Any], query: Mapping[str, str]) -> tuple[str, tuple[str, ...], dict[str, str]]:
+def _parse_s3_call(environ: Mapping[str, Any], query: Mapping[str, str]) -> tuple[str, tuple[str, ...], dict[str, str]]:
     bucket, _, key = unquote(environ["PATH_INFO"]).lstrip("/").partition("/")
     arn = f"arn:{PARTITION}:s3:::{bucket}"
     method = environ["REQUEST_METHOD"]
@@ -101,7 +101,7 @@ def _s3(environ: Mapping[str, Any], query: Mapping[str, str]) -> tuple[str, tupl
     return "Unknown", (arn,), {}
 
 
-S3_HEADERS = {"HTTP_X_AMZ_SERVER_SIDE_ENCRYPTION": "s3:x-amz-server-side-encryption"}
+S3_HEADER_CONDITION_KEYS = {"HTTP_X_AMZ_SERVER_SIDE_ENCRYPTION": "s3:x-amz-server-side-encryption"}
 LIST_PARAMETERS = {
     "list-type",
     "prefix",
@@ -115,7 +115,7 @@ LIST_PARAMETERS = {
 }
 
 
-def _route53(environ: Mapping[str, Any], body: bytes) -> tuple[str, tuple[str, ...], dict[str, str]]:
+def _parse_route53_call(environ: Mapping[str, Any], body: bytes) -> tuple[str, tuple[str, ...], dict[str, str]]:
     """Return the action, the resources and the condition keys of a call on a hosted zone's record sets.
 
     The values of a multivalued condition key are joined with commas.
@@ -127,12 +127,14 @@ def _route53(environ: Mapping[str, Any], body: bytes) -> tuple[str, tuple[str, .
     if environ["REQUEST_METHOD"] == "GET":
         return "ListResourceRecordSets", (arn,), {}
     text = body.decode()
-    told = {"NormalizedRecordNames": r"<Name>(.*?)\.?</Name>", "RecordTypes": r"<Type>(.*?)</Type>"}
-    context = {f"route53:ChangeResourceRecordSets{key}": ",".join(re.findall(form, text)) for key, form in told.items()}
+    patterns = {"NormalizedRecordNames": r"<Name>(.*?)\.?</Name>", "RecordTypes": r"<Type>(.*?)</Type>"}
+    context = {f"route53:ChangeResourceRecordSets{key}": ",".join(re.findall(form, text)) for key, form in patterns.items()}
     return "ChangeResourceRecordSets", (arn,), context
 
 
-def _resources(service: str, action: str, region: str, fields: Mapping[str, Any]) -> tuple[tuple[str, ...], dict[str, str]]:
+def _resources_and_context(
+    service: str, action: str, region: str, fields: Mapping[str, Any]
+) -> tuple[tuple[str, ...], dict[str, str]]:
     here = f"{region}:{ACCOUNT}"
     if (service, action) == ("ssm", "SendCommand"):  # conditions see the tags of the first instance
         ids = fields.get("InstanceIds", [])
@@ -193,7 +195,7 @@ ADMIN = Caller(
 )
 
 
-def caller_of(call: Call) -> Caller:
+def authenticate(call: ApiCall) -> Caller:
     """Return the caller. Raises Refused if the lab never issued these credentials."""
     if call.key == ADMIN_KEY:
         return ADMIN
@@ -206,55 +208,55 @@ def caller_of(call: Call) -> Caller:
     return Caller(key.arn.rpartition("/")[2], key.arn, tuple(key.collect_policies()))
 
 
-def authorize(call: Call, caller: Caller) -> None:
+def authorize(call: ApiCall, caller: Caller) -> None:
     """Check the call. Raises Refused if the caller's policies do not allow it."""
-    if not permitted(call, caller):
+    if not is_permitted(call, caller):
         message = f"User: {caller.arn} is not authorized to perform: {call.action} on resource: {' '.join(call.resources)}"
         raise Refused("AccessDenied", message)
 
 
-def may_list(call: Call, caller: Caller) -> bool:
+def may_list_bucket(call: ApiCall, caller: Caller) -> bool:
     """Return whether S3 may tell this caller that an object does not exist (404) instead of 403.
 
     Such a request has no `s3:prefix`.
     """
     bucket = call.resources[0].partition("/")[0]
-    return permitted(call._replace(action="s3:ListBucket", resources=(bucket,), context={}), caller)
+    return is_permitted(call._replace(action="s3:ListBucket", resources=(bucket,), context={}), caller)
 
 
-def permitted(call: Call, caller: Caller) -> bool:
+def is_permitted(call: ApiCall, caller: Caller) -> bool:
     """Return whether the caller's policies allow the call, and the bucket's policy if it goes to a bucket."""
     if call.protocol != "s3":
-        return allowed(call, caller.policies)
-    owner, of_bucket = _bucket(call.resources[0].partition(":::")[2].partition("/")[0], caller)
+        return policies_allow(call, caller.policies)
+    owner, bucket_statements = _bucket_owner_and_statements(call.resources[0].partition(":::")[2].partition("/")[0], caller)
     known = {"s3:ResourceAccount": owner, "aws:PrincipalArn": caller.principal, "aws:PrincipalAccount": caller.account}
     call = call._replace(context={**call.context, **known, "aws:SecureTransport": "true"})  # plain HTTP stands for TLS here
-    policy = json.dumps({"Statement": of_bucket})
+    policy = json.dumps({"Statement": bucket_statements})
     if owner == caller.account:
-        return allowed(call, (*caller.policies, policy)) and allowed(call, caller.policies)
-    return allowed(call, caller.policies) and allowed(call, [policy])
+        return policies_allow(call, (*caller.policies, policy)) and policies_allow(call, caller.policies)
+    return policies_allow(call, caller.policies) and policies_allow(call, [policy])
 
 
-def _bucket(name: str, caller: Caller) -> tuple[str, list[dict[str, Any]]]:
+def _bucket_owner_and_statements(name: str, caller: Caller) -> tuple[str, list[dict[str, Any]]]:
     """Return the bucket's owner, and the statements of its policy that name the caller."""
     for account in (ACCOUNT, OTHER_ACCOUNT):
         if (bucket := s3_backends[account][PARTITION].buckets.get(name)) is not None:
             statements = _as_list(json.loads(bucket.policy)["Statement"]) if bucket.policy else []
-            return account, [one for one in statements if _names(one.pop("Principal"), caller)]
+            return account, [statement for statement in statements if _principal_matches(statement.pop("Principal"), caller)]
     return caller.account, []
 
 
-def _names(principal: Any, caller: Caller) -> bool:
+def _principal_matches(principal: Any, caller: Caller) -> bool:
     named = {"*"} if principal == "*" else set(_as_list(principal.get("AWS", [])))
     return bool(named & {"*", caller.principal, caller.account, f"arn:{PARTITION}:iam::{caller.account}:root"})
 
 
-def allowed(call: Call, policies: Iterable[Any]) -> bool:
-    statements = [statement for policy in policies for statement in _statements(policy)]
-    return all(_verdict(statements, call, resource) for resource in call.resources)
+def policies_allow(call: ApiCall, policies: Iterable[Any]) -> bool:
+    statements = [statement for policy in policies for statement in _policy_statements(policy)]
+    return all(_statements_allow(statements, call, resource) for resource in call.resources)
 
 
-def _statements(policy: Any) -> list[dict[str, Any]]:
+def _policy_statements(policy: Any) -> list[dict[str, Any]]:
     if isinstance(policy, Policy):
         text = next(version.document for version in policy.versions if version.is_default)
     else:
@@ -262,36 +264,36 @@ def _statements(policy: Any) -> list[dict[str, Any]]:
     return list(_as_list(json.loads(text)["Statement"]))
 
 
-def _verdict(statements: list[dict[str, Any]], call: Call, resource: str) -> bool:
-    effects = {statement["Effect"] for statement in statements if _applies(statement, call, resource)}
+def _statements_allow(statements: list[dict[str, Any]], call: ApiCall, resource: str) -> bool:
+    effects = {statement["Effect"] for statement in statements if _statement_applies(statement, call, resource)}
     return "Allow" in effects and "Deny" not in effects
 
 
-def _applies(statement: Mapping[str, Any], call: Call, resource: str) -> bool:
+def _statement_applies(statement: Mapping[str, Any], call: ApiCall, resource: str) -> bool:
     unknown = statement.keys() - {"Sid", "Effect", "Action", "Resource", "Condition"}
     if unknown:
         raise ValueError(f"the lab's IAM does not know {sorted(unknown)} in a policy's statement: add it to tests/lab/iam.py")
     return (
-        _matches([action.lower() for action in _as_list(statement["Action"])], call.action.lower())
-        and _matches(statement["Resource"], resource)
-        and all(_holds(operator, tests, call.context) for operator, tests in statement.get("Condition", {}).items())
+        _matches_any([action.lower() for action in _as_list(statement["Action"])], call.action.lower())
+        and _matches_any(statement["Resource"], resource)
+        and all(_condition_holds(operator, tests, call.context) for operator, tests in statement.get("Condition", {}).items())
     )
 
 
-def _holds(operator: str, tests: Mapping[str, Any], context: Mapping[str, str]) -> bool:
-    several = operator.startswith(EACH)
-    base = operator.removeprefix(EACH).removesuffix("IfExists")
-    if base in OPPOSITES:
-        return not any(_holds(OPPOSITES[base], {key: patterns}, context) for key, patterns in tests.items())
+def _condition_holds(operator: str, tests: Mapping[str, Any], context: Mapping[str, str]) -> bool:
+    several = operator.startswith(FOR_ALL_VALUES)
+    base = operator.removeprefix(FOR_ALL_VALUES).removesuffix("IfExists")
+    if base in NEGATED_OPERATORS:
+        return not any(_condition_holds(NEGATED_OPERATORS[base], {key: patterns}, context) for key, patterns in tests.items())
     if base not in ("StringEquals", "StringLike", "ArnEquals", "Bool"):
         raise ValueError(f"the lab's IAM does not know the condition {operator}: add it to tests/lab/iam.py")
     for key, patterns in tests.items():
         if key not in context:
             held = operator != base
         elif several:
-            held = all(_matches(patterns, value) for value in context[key].split(","))
+            held = all(_matches_any(patterns, value) for value in context[key].split(","))
         elif base == "StringLike":
-            held = _matches(patterns, context[key])
+            held = _matches_any(patterns, context[key])
         else:
             held = context[key] in _as_list(patterns)
         if not held:
@@ -299,7 +301,7 @@ def _holds(operator: str, tests: Mapping[str, Any], context: Mapping[str, str]) 
     return True
 
 
-def _matches(patterns: Any, text: str) -> bool:
+def _matches_any(patterns: Any, text: str) -> bool:
     return any(fnmatch.fnmatchcase(text, pattern) for pattern in _as_list(patterns))
 
 

@@ -21,14 +21,14 @@ from typing import BinaryIO, NoReturn
 
 from tests.lab import forked, processes
 from tests.lab.errors import LabError
-from tests.lab.isolation import CLONE_NEWNET, libc
-from tests.lab.machine import boot
+from tests.lab.isolation import CLONE_NEWNET, call_libc
+from tests.lab.machine import run_init
 
 CHECKOUT = Path(__file__).resolve().parents[2]
-ROOM = 1024  # bytes, enough for the mark of any machine
+MARKER_BYTES = 1024  # bytes, enough for the mark of any machine
 
 
-class Booted:
+class InitProcess:
     """A machine's init, as the region sees it, with the methods of subprocess.Popen.
 
     When its standard input closes, the machine loses power.
@@ -41,7 +41,7 @@ class Booted:
 
     def poll(self) -> int | None:
         """Return None while the init runs."""
-        self._ended = self._ended or not processes.alive(self.pid)
+        self._ended = self._ended or not processes.is_alive(self.pid)
         return 0 if self._ended else None
 
     def wait(self, timeout: float = float("inf")) -> None:
@@ -54,11 +54,11 @@ class Booted:
 
     def terminate(self) -> None:
         if self.poll() is None:
-            processes.send([self.pid], signal.SIGTERM)
-            processes.send([self.pid], signal.SIGCONT)  # otherwise a frozen init would not hear of it
+            processes.send_signal([self.pid], signal.SIGTERM)
+            processes.send_signal([self.pid], signal.SIGCONT)  # otherwise a frozen init would not hear of it
 
 
-class Inits:
+class InitForkServer:
     """The region's end of the socket.
 
     If inits are `apart`, each has its own network namespace, and starts when a line comes to its standard input.
@@ -74,7 +74,7 @@ class Inits:
             "LANG": "C.UTF-8",
             "PYTHONPATH": str(CHECKOUT),
             "ZKBOOT_LAB_REGION": str(os.getpid()),
-            processes.MARK: " " * ROOM,
+            processes.MACHINE_VARIABLE: " " * MARKER_BYTES,
         }
         with other:
             self._forking = subprocess.Popen(
@@ -87,7 +87,7 @@ class Inits:
             )
         atexit.register(self._close)
 
-    def boot(self, root: Path, log: BinaryIO) -> Booted:
+    def boot(self, root: Path, log: BinaryIO) -> InitProcess:
         """Boot the init of the machine with this root folder."""
         read, write = os.pipe()
         with self._lock:
@@ -95,53 +95,53 @@ class Inits:
             os.close(read)
             if not (pid := self._socket.recv(16)):
                 raise LabError(f"no machine boots: {__name__} has ended, and has printed why")
-            return Booted(int(pid), os.fdopen(write, "wb"))
+            return InitProcess(int(pid), os.fdopen(write, "wb"))
 
     def _close(self) -> None:
         self._forking.kill()
         self._forking.wait()
 
 
-inits = cache(Inits)
+get_fork_server = cache(InitForkServer)
 
 
-def serve(asking: socket.socket) -> None:
+def serve_fork_requests(requests: socket.socket) -> None:
     """Fork an init for each message, until the socket closes."""
     forked.preload()
     while True:
-        message, files, _, _ = socket.recv_fds(asking, forked.LONGEST, 2)
+        message, files, _, _ = socket.recv_fds(requests, forked.MAX_COMMAND_BYTES, 2)
         if not message:
             return
-        reap()
+        reap_children()
         if pid := os.fork():
-            asking.send(str(pid).encode())
+            requests.send(str(pid).encode())
         else:
-            become(*json.loads(message), files)
+            run_init_in_fork(*json.loads(message), files)
         for file in files:
             os.close(file)
 
 
-def reap() -> None:
+def reap_children() -> None:
     with suppress(ChildProcessError):
         while os.waitpid(-1, os.WNOHANG)[0]:
             pass
 
 
-def become(root: str, apart: bool, files: Sequence[int]) -> NoReturn:
+def run_init_in_fork(root: str, apart: bool, files: Sequence[int]) -> NoReturn:
     """Become the machine's init, in the forked process."""
     os.setsid()
-    forked.settle([*files, files[-1]], root)
-    processes.mark(root, ROOM)
-    forked.end(forked.run(lambda: when_plugged(root, apart)))
+    forked.reset_files_and_cwd([*files, files[-1]], root)
+    processes.write_machine_variable(root, MARKER_BYTES)
+    forked.exit_without_cleanup(forked.run_to_exit_code(lambda: boot_when_connected(root, apart)))
 
 
-def when_plugged(root: str, apart: bool) -> None:
+def boot_when_connected(root: str, apart: bool) -> None:
     if apart:
-        libc("unshare", CLONE_NEWNET)
+        call_libc("unshare", CLONE_NEWNET)
     if not apart or os.read(0, 1):
-        boot(root)
+        run_init(root)
 
 
 if __name__ == "__main__":
     with socket.socket(fileno=int(sys.argv[1])) as region:
-        serve(region)
+        serve_fork_requests(region)

@@ -10,33 +10,33 @@ from typing import TYPE_CHECKING, NoReturn
 if TYPE_CHECKING:
     from sys import UnraisableHookArgs
 
-ENDINGS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
-AGAIN = 0.05  # seconds
+TERMINATION_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+REPEAT_DELAY_SECONDS = 0.05  # seconds
 
 
 def catch() -> None:
-    sys.unraisablehook = _discarded
-    for number in ENDINGS:
-        signal.signal(number, _interrupt)
+    sys.unraisablehook = _repeat_discarded_interrupt
+    for number in TERMINATION_SIGNALS:
+        signal.signal(number, _raise_interrupt_once)
 
 
 def ignore() -> None:
-    for number in ENDINGS:
+    for number in TERMINATION_SIGNALS:
         signal.signal(number, signal.SIG_IGN)
 
 
-def _interrupt(number: int, frame: FrameType | None) -> NoReturn:
+def _raise_interrupt_once(number: int, frame: FrameType | None) -> NoReturn:
     ignore()
     raise KeyboardInterrupt
 
 
-def _discarded(what: "UnraisableHookArgs") -> None:
+def _repeat_discarded_interrupt(unraisable: "UnraisableHookArgs") -> None:
     """Repeat an interrupt that Python has discarded.
 
     At some places Python discards exceptions, so the interrupt has ended nothing.
     """
-    if what.exc_type is KeyboardInterrupt:
+    if unraisable.exc_type is KeyboardInterrupt:
         catch()
-        threading.Timer(AGAIN, os.kill, (os.getpid(), signal.SIGINT)).start()
+        threading.Timer(REPEAT_DELAY_SECONDS, os.kill, (os.getpid(), signal.SIGINT)).start()
     else:
-        sys.__unraisablehook__(what)
+        sys.__unraisablehook__(unraisable)

@@ -24,27 +24,27 @@ CLONE_NEWNET, CLONE_NEWUSER = 0x40000000, 0x10000000  # unshare(2)
 CAP_NET_ADMIN, CAP_SYS_ADMIN = 12, 21  # capabilities(7)
 CAPABILITY_VERSION = 0x20080522  # capget(2)
 PR_CAP_AMBIENT, PR_CAP_AMBIENT_RAISE = 47, 2  # prctl(2)
-HELPER = "ZKBOOT_LAB_HELPER"  # the helper's folder, in the environment of isolated processes
-VOID = "priority 1 table 1"  # the end of a routing rule (ip-rule(8)) whose packets vanish without an error
+HELPER_VARIABLE = "ZKBOOT_LAB_HELPER"  # the helper's folder, in the environment of isolated processes
+BLACKHOLE_RULE = "priority 1 table 1"  # the end of a routing rule (ip-rule(8)) whose packets vanish without an error
 
 
 def isolate() -> None:
     """Leave the machine's network, or warn if the machine does not allow it. Call it before the first thread starts."""
-    if isolated():
+    if is_isolated():
         return
-    if why := _why_not():
+    if why := _isolation_error():
         print(f"WARNING: no network namespace ({why}). Other hosts can be reached, and dead addresses refuse.", file=sys.stderr)
         return
     folder = _start_helper()
     _unshare()
-    os.environ[HELPER] = folder
+    os.environ[HELPER_VARIABLE] = folder
 
 
-def isolated() -> bool:
-    return HELPER in os.environ
+def is_isolated() -> bool:
+    return HELPER_VARIABLE in os.environ
 
 
-def forget_aws_settings() -> None:
+def clear_aws_environment() -> None:
     """Use only the lab's AWS: no AWS setting of the user reaches this process."""
     for name in [name for name in os.environ if name.startswith("AWS_")]:
         del os.environ[name]
@@ -55,11 +55,11 @@ def download(
     command: Sequence[str | Path], cwd: Path | None = None, env: Mapping[str, str] | None = None
 ) -> subprocess.CompletedProcess[str]:
     """Run a program that fetches packages in the machine's own network. Returns its exit code and output."""
-    variables = {name: value for name, value in (os.environ if env is None else env).items() if name != HELPER}
+    variables = {name: value for name, value in (os.environ if env is None else env).items() if name != HELPER_VARIABLE}
     order = {"args": command, "cwd": os.path.abspath(cwd or "."), "env": variables}
-    if not isolated():
-        return _run(order)
-    with Client(f"{os.environ[HELPER]}/socket") as helper:
+    if not is_isolated():
+        return _run_download(order)
+    with Client(f"{os.environ[HELPER_VARIABLE]}/socket") as helper:
         helper.send(order)
         result: subprocess.CompletedProcess[str] | OSError = helper.recv()
     if isinstance(result, OSError):
@@ -68,34 +68,34 @@ def download(
 
 
 @contextmanager
-def outside() -> Iterator[None]:
+def in_host_network() -> Iterator[None]:
     """Move this thread into the machine's own network inside this block, for downloads. Root only: others use `download`."""
-    if not isolated():
+    if not is_isolated():
         yield
         return
-    with open("/proc/thread-self/ns/net", "rb") as inside, open(f"{os.environ[HELPER]}/net", "rb") as host:
-        libc("setns", host.fileno(), CLONE_NEWNET)
+    with open("/proc/thread-self/ns/net", "rb") as inside, open(f"{os.environ[HELPER_VARIABLE]}/net", "rb") as host:
+        call_libc("setns", host.fileno(), CLONE_NEWNET)
         try:
             yield
         finally:
-            libc("setns", inside.fileno(), CLONE_NEWNET)
+            call_libc("setns", inside.fileno(), CLONE_NEWNET)
 
 
-def join(pid: int) -> None:
+def join_network_of(pid: int) -> None:
     """Enter the network of an isolated process of this user."""
     for kind in ("user", "net"):
         if not os.path.samefile(f"/proc/{pid}/ns/{kind}", f"/proc/self/ns/{kind}"):
             with open(f"/proc/{pid}/ns/{kind}", "rb") as namespace:
-                libc("setns", namespace.fileno(), 0)
+                call_libc("setns", namespace.fileno(), 0)
 
 
-def libc(function: str, *arguments: Any) -> None:
+def call_libc(function: str, *arguments: Any) -> None:
     """Make a system call that Python 3.11 lacks. Raises NotPossibleHere."""
     if getattr(ctypes.CDLL(None, use_errno=True), function)(*arguments):
         raise NotPossibleHere(f"{function}(2): {os.strerror(ctypes.get_errno())}")
 
 
-def ip(*commands: str, prefix: Sequence[str] = ()) -> str:
+def run_ip_commands(*commands: str, prefix: Sequence[str] = ()) -> str:
     """Run several `ip` commands in one process, and return their output. Raises NotPossibleHere with the error of ip(8)."""
     try:
         done = subprocess.run(
@@ -111,7 +111,7 @@ def ip(*commands: str, prefix: Sequence[str] = ()) -> str:
 # --- the namespace
 
 
-def _why_not() -> str:
+def _isolation_error() -> str:
     """Return why this process cannot be isolated, or "" if it can.
 
     A fork makes the attempt, because a process cannot leave its new namespace. Ubuntu, for example, gives users a namespace
@@ -135,23 +135,25 @@ def _why_not() -> str:
 
 def _unshare() -> None:
     user, group = os.geteuid(), os.getegid()
-    libc("unshare", CLONE_NEWNET | (CLONE_NEWUSER if user else 0))
+    call_libc("unshare", CLONE_NEWNET | (CLONE_NEWUSER if user else 0))
     if user:
         for name, text in (("setgroups", "deny"), ("uid_map", f"{user} {user} 1"), ("gid_map", f"{group} {group} 1")):
             Path("/proc/self", name).write_text(text)
-        _keep_only(CAP_NET_ADMIN, CAP_SYS_ADMIN)
+        _keep_capabilities(CAP_NET_ADMIN, CAP_SYS_ADMIN)
     # BLACKHOLE_RULE leads to a bridge without ports. Such rules must come before the rule for the machine's own addresses.
-    ip("link set lo up", "link add name void type bridge", "link set void arp off up")
+    run_ip_commands("link set lo up", "link add name void type bridge", "link set void arp off up")
     Path("/proc/sys/net/ipv4/conf/void/route_localnet").write_text("1")
-    ip("route add default dev void src 127.0.0.1 table 1", "rule add priority 2 table local", "rule delete priority 0")
+    run_ip_commands(
+        "route add default dev void src 127.0.0.1 table 1", "rule add priority 2 table local", "rule delete priority 0"
+    )
 
 
-def _keep_only(*capabilities: int) -> None:
+def _keep_capabilities(*capabilities: int) -> None:
     """Keep these capabilities of the user namespace, also in the programs that this process starts."""
     mask = sum(1 << capability for capability in capabilities)
-    libc("capset", (ctypes.c_uint32 * 2)(CAPABILITY_VERSION, 0), (ctypes.c_uint32 * 6)(mask, mask, mask))
+    call_libc("capset", (ctypes.c_uint32 * 2)(CAPABILITY_VERSION, 0), (ctypes.c_uint32 * 6)(mask, mask, mask))
     for capability in capabilities:
-        libc("prctl", *map(ctypes.c_ulong, (PR_CAP_AMBIENT, PR_CAP_AMBIENT_RAISE, capability, 0, 0)))
+        call_libc("prctl", *map(ctypes.c_ulong, (PR_CAP_AMBIENT, PR_CAP_AMBIENT_RAISE, capability, 0, 0)))
 
 
 # --- the helper
@@ -164,7 +166,7 @@ def _start_helper() -> str:
     listens, starts = os.pipe()
     if not (helper := os.fork()):
         os.close(alive)
-        _help(folder, starts, ended)
+        _run_helper(folder, starts, ended)
     os.close(ended)
     os.close(starts)
     os.read(listens, 1)
@@ -173,10 +175,10 @@ def _start_helper() -> str:
     return folder
 
 
-def _help(folder: str, starts: int, ended: int) -> NoReturn:
+def _run_helper(folder: str, starts: int, ended: int) -> NoReturn:
     try:
         os.setsid()  # Ctrl-C is for the lab
-        threading.Thread(target=_serve, args=(Listener(f"{folder}/socket", backlog=16),), daemon=True).start()
+        threading.Thread(target=_accept_downloads, args=(Listener(f"{folder}/socket", backlog=16),), daemon=True).start()
         os.close(starts)
         os.read(ended, 1)
         shutil.rmtree(folder)
@@ -185,18 +187,18 @@ def _help(folder: str, starts: int, ended: int) -> NoReturn:
         os._exit(1)
 
 
-def _serve(listener: Listener) -> None:
+def _accept_downloads(listener: Listener) -> None:
     while True:
-        threading.Thread(target=_answer, args=(listener.accept(),), daemon=True).start()
+        threading.Thread(target=_handle_download, args=(listener.accept(),), daemon=True).start()
 
 
-def _answer(caller: Connection) -> None:
+def _handle_download(caller: Connection) -> None:
     with caller:
         try:
-            caller.send(_run(caller.recv()))
+            caller.send(_run_download(caller.recv()))
         except OSError as error:
             caller.send(error)
 
 
-def _run(order: Mapping[str, Any]) -> subprocess.CompletedProcess[str]:
+def _run_download(order: Mapping[str, Any]) -> subprocess.CompletedProcess[str]:
     return subprocess.run(**order, stdin=subprocess.DEVNULL, capture_output=True, text=True, errors="replace", check=False)

@@ -18,10 +18,10 @@ from tests.lab.full import cgroups
 
 JOURNALD = "/usr/lib/systemd/systemd-journald"
 SLICE = "zkboot-journal.slice"
-START_SECONDS = 60.0
+TIMEOUT_SECONDS = 60.0
 
 # This process lives until its input ends, because journald reads in /proc which unit a message comes from.
-SAY = """
+SEND_ENTRIES_SCRIPT = """
 import socket, sys
 journal = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
 count = int(sys.argv[2])
@@ -33,7 +33,7 @@ sys.stdin.buffer.read()
 
 
 # Run a command as if in an earlier boot of this machine. Only the boot id shows the difference.
-EARLIER_BOOT = """
+EARLIER_BOOT_SCRIPT = """
 echo 00000000-0000-4000-8000-000000000001 >"$0"
 mount --bind "$0" /proc/sys/kernel/random/boot_id
 exec "$@"
@@ -47,7 +47,7 @@ class Journald:
         if os.geteuid() != 0 or not Path(JOURNALD).exists() or not shutil.which("journalctl"):
             raise NotPossibleHere("a journald of one's own needs root and systemd")
         self.name = name
-        self._cgroup = cgroups.top().parent / SLICE
+        self._cgroup = cgroups.lab_cgroup().parent / SLICE
         self._folder = Path(f"/run/systemd/journal.{name}")
         self._sweep()
         self._start()
@@ -56,7 +56,7 @@ class Journald:
         self._folder.mkdir(parents=True)
         command = [*boot, JOURNALD, self.name]
         self._process = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-        until = time.monotonic() + START_SECONDS
+        until = time.monotonic() + TIMEOUT_SECONDS
         while not (self._folder / "socket").exists():
             if self._process.poll() is not None or time.monotonic() > until:
                 self.close()
@@ -67,11 +67,11 @@ class Journald:
     def socket(self) -> str:
         return str(self._folder / "socket")
 
-    def say_before_a_power_cut(self, unit: str, *messages: str) -> None:
+    def log_in_earlier_boot(self, unit: str, *messages: str) -> None:
         """Log messages, then cut the machine's power and boot it. Later messages belong to a new boot."""
         self._cut()
         boot_id = f"/run/{self.name}.boot-id"
-        self._start("unshare", "--mount", "--propagation=private", "sh", "-euc", EARLIER_BOOT, boot_id)
+        self._start("unshare", "--mount", "--propagation=private", "sh", "-euc", EARLIER_BOOT_SCRIPT, boot_id)
         self.say(unit, *messages)
         self._cut()
         Path(boot_id).unlink()
@@ -84,18 +84,18 @@ class Journald:
 
     def say(self, unit: str, *messages: str, priority: int = 6, **fields: str) -> None:
         """Log messages as a process of this unit. With "", the process belongs to no unit."""
-        entries = [entry({"MESSAGE": message, "PRIORITY": str(priority), **fields}) for message in messages]
+        entries = [encode_entry({"MESSAGE": message, "PRIORITY": str(priority), **fields}) for message in messages]
         folder = self._cgroup / unit
         folder.mkdir(parents=True, exist_ok=True)
-        command = [sys.executable, "-I", "-S", "-c", SAY, self.socket, str(len(entries))]
+        command = [sys.executable, "-I", "-S", "-c", SEND_ENTRIES_SCRIPT, self.socket, str(len(entries))]
         process = subprocess.Popen(command, stdin=subprocess.PIPE)
         if unit:
             (folder / "cgroup.procs").write_text(f"{process.pid}\n")
         assert process.stdin is not None
-        for one in entries:
-            process.stdin.write(len(one).to_bytes(8, "little") + one)
+        for encoded in entries:
+            process.stdin.write(len(encoded).to_bytes(8, "little") + encoded)
         process.stdin.flush()
-        until = time.monotonic() + START_SECONDS
+        until = time.monotonic() + TIMEOUT_SECONDS
         while self._count(process.pid) < len(entries):
             if time.monotonic() > until:
                 raise LabError(f"the journal {self.name} has not taken what {unit or 'nobody'} said")
@@ -119,8 +119,8 @@ class Journald:
 
     def _sweep(self) -> None:
         shutil.rmtree(self._folder, ignore_errors=True)
-        for place in ("/var/log/journal", "/run/log/journal"):
-            for folder in Path(place).glob(f"*.{self.name}"):
+        for journal_dir in ("/var/log/journal", "/run/log/journal"):
+            for folder in Path(journal_dir).glob(f"*.{self.name}"):
                 shutil.rmtree(folder)
         for folder in sorted(self._cgroup.glob("*"), reverse=True):
             if folder.is_dir():
@@ -129,7 +129,7 @@ class Journald:
             self._cgroup.rmdir()
 
 
-def entry(fields: Mapping[str, str]) -> bytes:
+def encode_entry(fields: Mapping[str, str]) -> bytes:
     """Encode a log entry in journald's native protocol. A value with a line break has its length before it."""
     parts = []
     for name, value in fields.items():

@@ -20,8 +20,8 @@ from tests.lab.errors import LabError
 from tests.lab.group import Group
 from tests.lab.iam import ACCOUNT, ADMIN_KEY, ADMIN_SECRET, PARTITION
 from tests.lab.network import Network
-from tests.lab.region import BUCKET, POLICY, REGION, Region
-from tests.lab.user_data import user_data
+from tests.lab.region import BUCKET, NODE_POLICY_TEMPLATE, REGION, Region
+from tests.lab.user_data import render_user_data
 from zkboot.aws.session import get_shared_clients
 from zkboot.cli import parser
 from zkboot.monitoring.metrics_collector import SYSLOG_IDENTIFIER
@@ -32,23 +32,25 @@ ROLES = ("viewer", "operator", "rescuer")  # each has the rights of those before
 LOG_GROUP = f"/zkboot/{CLUSTER}"
 
 
-class Typed(NamedTuple):
+class CliResult(NamedTuple):
     code: int
     out: str
     err: str
 
 
-def zkboot(*argv: str, cluster: str = CLUSTER) -> Typed:
+def run_zkboot_cli(*argv: str, cluster: str = CLUSTER) -> CliResult:
     with redirect_stdout(io.StringIO()) as out, redirect_stderr(io.StringIO()) as err:
         code = parser.run_command_line([*argv, *(("--cluster", cluster) if cluster else ())])
-    return Typed(code, out.getvalue(), err.getvalue())
+    return CliResult(code, out.getvalue(), err.getvalue())
 
 
-class Account(Region):
+class StackRegion(Region):
     """A region whose groups have the tag and the user data that the stack of 0.7.0 gives them."""
 
     def _launch_template(self, plan: Any, role: str) -> dict[str, Any]:
-        text = user_data({**plan.settings, "cluster": plan.cluster, "aws": {"bucket": BUCKET, "proxy": "http://127.0.0.1:9"}})
+        text = render_user_data(
+            {**plan.settings, "cluster": plan.cluster, "aws": {"bucket": BUCKET, "proxy": "http://127.0.0.1:9"}}
+        )
         return super()._launch_template(plan, role) | {"UserData": base64.b64encode(text.encode()).decode()}
 
     def cluster(self, size: int, name: str = CLUSTER, **options: Any) -> Group:
@@ -70,7 +72,7 @@ class Account(Region):
         iam.create_user(**user)
         words = {"partition": PARTITION, "account": ACCOUNT, "region": REGION, "bucket": BUCKET, "cluster": CLUSTER}
         for name in ROLES[: ROLES.index(role) + 1]:
-            policy = Template(POLICY.with_name(f"{name}.json.tftpl").read_text())
+            policy = Template(NODE_POLICY_TEMPLATE.with_name(f"{name}.json.tftpl").read_text())
             text = policy.substitute(words, backups=f"backups/{CLUSTER}/", streams=f"streams/{CLUSTER}/")
             iam.put_user_policy(**user, PolicyName=name, PolicyDocument=text)
         key = iam.create_access_key(**user)["AccessKey"]
@@ -83,9 +85,9 @@ class Account(Region):
 
 
 @contextmanager
-def account(network: Network | None = None) -> Iterator[Account]:
+def open_stack_region(network: Network | None = None) -> Iterator[StackRegion]:
     """Open a region, and give this process an administrator's environment for it."""
-    with Account(network) as region, pytest.MonkeyPatch.context() as patch:
+    with StackRegion(network) as region, pytest.MonkeyPatch.context() as patch:
         keys = {"ACCESS_KEY_ID": ADMIN_KEY, "SECRET_ACCESS_KEY": ADMIN_SECRET, "EC2_METADATA_DISABLED": "true"}
         for name, value in {**keys, "REGION": REGION, "ENDPOINT_URL": region.endpoint}.items():
             patch.setenv(f"AWS_{name}", value)
@@ -98,7 +100,7 @@ def account(network: Network | None = None) -> Iterator[Account]:
 
 
 @contextmanager
-def shipped_metrics(region: Region) -> Iterator[str]:
+def ship_metrics_to_log_group(region: Region) -> Iterator[str]:
     """Yield the path of a journal for all machines. The metrics in it go to the log group."""
     logs, streams = region.client("logs"), set()
 
@@ -107,12 +109,12 @@ def shipped_metrics(region: Region) -> Iterator[str]:
             fields = dict(line.split("=", 1) for line in entry.splitlines())
             if fields["SYSLOG_IDENTIFIER"] != SYSLOG_IDENTIFIER:
                 continue
-            told = json.loads(fields["MESSAGE"])
-            where = {"logGroupName": LOG_GROUP, "logStreamName": f"{told['Instance']}/metrics"}
-            if told["Instance"] not in streams:
-                streams.add(told["Instance"])
+            document = json.loads(fields["MESSAGE"])
+            where = {"logGroupName": LOG_GROUP, "logStreamName": f"{document['Instance']}/metrics"}
+            if document["Instance"] not in streams:
+                streams.add(document["Instance"])
                 logs.create_log_stream(**where)
-            logs.put_log_events(**where, logEvents=[{"timestamp": told["_aws"]["Timestamp"], "message": fields["MESSAGE"]}])
+            logs.put_log_events(**where, logEvents=[{"timestamp": document["_aws"]["Timestamp"], "message": fields["MESSAGE"]}])
 
     with tempfile.TemporaryDirectory() as folder, socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as journal:
         journal.bind(f"{folder}/journal")
@@ -125,7 +127,7 @@ def shipped_metrics(region: Region) -> Iterator[str]:
             thread.join()
 
 
-class Agents:
+class SsmAgents:
     """Run Command on the machines of a region. `sent` has the instance, the document and the request of each command."""
 
     def __init__(self, region: Region, patch: pytest.MonkeyPatch) -> None:
@@ -135,11 +137,11 @@ class Agents:
         self._send = SimpleSystemManagerBackend.send_command
         patch.setattr(SimpleSystemManagerBackend, "send_command", lambda backend, **asked: self._begin(backend, asked))
 
-    def deliver(self, instance: str, document: str, request: str) -> Typed:
+    def deliver(self, instance: str, document: str, request: str) -> CliResult:
         done = self._region.machine(instance).zkboot("answer", document, "--", request)
         out, begins, err = f"\n{done.stdout}".partition("\nzkboot")  # the lab's machines join both streams
         errors, _, rest = (begins[1:] + err).partition("\n")
-        return Typed(done.returncode, f"{out}\n{rest}".strip("\n") + "\n", errors and errors + "\n")
+        return CliResult(done.returncode, f"{out}\n{rest}".strip("\n") + "\n", errors and errors + "\n")
 
     def _begin(self, backend: Any, asked: dict[str, Any]) -> Any:
         if not self.running:

@@ -12,15 +12,15 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from tests.lab.group import ZKBOOT, Group
+from tests.lab.group import ZKBOOT_COMMAND, Group
 from tests.lab.machines import Machine
 from tests.lab.region import Region
-from tests.lab.settings import PATIENT, SMALL_JVM, merged, zookeeper_home
-from tests.lab.user_data import zkboot_toml
+from tests.lab.settings import LONG_TIMEOUTS, SMALL_JVM_FLAGS, deep_merge, zookeeper_home
+from tests.lab.user_data import render_zkboot_toml
 
-USER = os.geteuid() or 65534  # only root can run the servers as another user
-PREPARED = "reconfigEnabled=true\n4lw.commands.whitelist=srvr, mntr, ruok\n"
-SECONDS = 300
+SERVER_UID = os.geteuid() or 65534  # only root can run the servers as another user
+ADOPTION_ZOO_CFG = "reconfigEnabled=true\n4lw.commands.whitelist=srvr, mntr, ruok\n"
+TIMEOUT_SECONDS = 300
 
 
 class Layout(NamedTuple):
@@ -66,7 +66,7 @@ CONFLUENT = Layout(
 )
 
 
-class Old:
+class UnmanagedServer:
     """A server that was started without zkboot. On its machine, zkboot does nothing before `install`."""
 
     def __init__(self, machine: Machine, root: Path, layout: Layout, number: int, lines: str, flags: str) -> None:
@@ -83,7 +83,7 @@ class Old:
         (self.data / "myid").write_text(f"{number}\n")
         own = f"dataDir={root}/{layout.data}\nclientPort=2181\nclientPortAddress={machine.address}\n"
         self.file.write_text(own + (layout.lines + lines).format(root=root, address=machine.address))
-        subprocess.run(["chown", "-Rh", str(USER), root], check=True)
+        subprocess.run(["chown", "-Rh", str(SERVER_UID), root], check=True)
 
     def start(self) -> None:
         main = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
@@ -91,7 +91,7 @@ class Old:
         command = [
             "java",
             "-Xmx128M",
-            *SMALL_JVM,
+            *SMALL_JVM_FLAGS,
             logging,
             *self._flags,
             "-cp",
@@ -100,7 +100,7 @@ class Old:
             self.file,
         ]
         with open(self.machine.root / "old.log", "a") as log:
-            self.process = subprocess.Popen(command, stdout=log, stderr=log, user=USER, cwd="/")
+            self.process = subprocess.Popen(command, stdout=log, stderr=log, user=SERVER_UID, cwd="/")
 
     def stop(self) -> None:
         self.process.kill()
@@ -115,22 +115,22 @@ class Old:
         node = {"state_dir": given["node"]["state_dir"], "run_dir": f"{self.root}.run", "data_dir": str(self.data.resolve())}
         if not self.layout.jars.endswith("/lib"):
             node["zookeeper_home"] = f"{self.root.parent}/apache"
-        self.machine.settings = {**given, "node": node, "zookeeper": {"jvm_flags": SMALL_JVM}}
+        self.machine.settings = {**given, "node": node, "zookeeper": {"jvm_flags": SMALL_JVM_FLAGS}}
         self.set({})
 
     def set(self, changes: Mapping[str, Any]) -> None:
-        self.machine.settings = merged(self.machine.settings, changes)
-        (self.machine.root / "etc/zkboot.toml").write_text(zkboot_toml(self.machine.settings))
+        self.machine.settings = deep_merge(self.machine.settings, changes)
+        (self.machine.root / "etc/zkboot.toml").write_text(render_zkboot_toml(self.machine.settings))
 
     def adopt(self, *arguments: str, code: int = 0) -> str:
-        done = self.machine.zkboot("adopt", *arguments, timeout=SECONDS)
+        done = self.machine.zkboot("adopt", *arguments, timeout=TIMEOUT_SECONDS)
         assert done.returncode == code, done.stdout
         return done.stdout
 
-    def take_advice(self) -> list[str]:
+    def apply_suggested_settings(self) -> list[str]:
         """Add the settings that `adopt --check` prints. Returns the arguments that it then names for the adoption."""
-        said = self.adopt("--check", code=1)
-        self.set(tomllib.loads("\n".join(re.findall(r"^(?:\[.*\]|(?!settings)\S+ = .*)$", said, re.MULTILINE))))
+        output = self.adopt("--check", code=1)
+        self.set(tomllib.loads("\n".join(re.findall(r"^(?:\[.*\]|(?!settings)\S+ = .*)$", output, re.MULTILINE))))
         (through,) = re.findall(r"zkboot adopt --through (\S+)", self.adopt("--check"))
         return ["--through", through, "--confirm", "zk"]
 
@@ -148,37 +148,37 @@ def shared_folder() -> Iterator[Path]:
 
 
 @contextmanager
-def old_ensemble(
+def unmanaged_ensemble(
     region: Region, folder: Path, layouts: Sequence[Layout], lines: str = "", flags: str = ""
-) -> Iterator[list[Old]]:
+) -> Iterator[list[UnmanagedServer]]:
     """Yield a serving ensemble that zkboot did not build, outside zkboot's group. Its server lines have host names."""
     idle = (
         "/bin/sh",
         "-c",
-        f'[ "$1" = adopt ] || [ -e "$ZKBOOT_CONFIG.cron" ] || exit 0; exec {shlex.join(ZKBOOT)} "$@"',
+        f'[ "$1" = adopt ] || [ -e "$ZKBOOT_CONFIG.cron" ] || exit 0; exec {shlex.join(ZKBOOT_COMMAND)} "$@"',
         "zkboot",
     )
-    settings = merged(PATIENT, {"backup": {"stream": "off"}})
+    settings = deep_merge(LONG_TIMEOUTS, {"backup": {"stream": "off"}})
     group = region.group(len(layouts), "former", "zk", settings=settings, command=idle, forked=False, hooks=False)
     region.wait_until(lambda: sum((m.root / "boot.json").exists() for m in group.living) == len(layouts), "the machines run")
-    members = "".join(f"server.{n}={name_of(m.address)}:2888:3888\n" for n, m in enumerate(group.living, 1))
-    lines = f"tickTime=300\ninitLimit=100\nsyncLimit=20\nadmin.enableServer=false\n{PREPARED}{lines}{members}"
-    servers = [Old(m, folder / str(n), layouts[n - 1], n, lines, flags) for n, m in enumerate(group.living, 1)]
+    members = "".join(f"server.{n}={hostname_for(m.address)}:2888:3888\n" for n, m in enumerate(group.living, 1))
+    lines = f"tickTime=300\ninitLimit=100\nsyncLimit=20\nadmin.enableServer=false\n{ADOPTION_ZOO_CFG}{lines}{members}"
+    servers = [UnmanagedServer(m, folder / str(n), layouts[n - 1], n, lines, flags) for n, m in enumerate(group.living, 1)]
     with ExitStack() as running:
         for server in servers:
             server.install()
             server.start()
             running.callback(server.stop)
-        await_all(region, servers)
+        wait_all_serving(region, servers)
         yield servers
 
 
-def attach(region: Region, servers: Sequence[Old], settings: Mapping[str, Any]) -> Group:
+def attach_to_new_group(region: Region, servers: Sequence[UnmanagedServer], settings: Mapping[str, Any]) -> Group:
     """Move the machines into a new, empty group."""
     ids, autoscaling = [server.machine.instance_id for server in servers], region.client("autoscaling")
     (former,) = region.groups.values()
     autoscaling.detach_instances(AutoScalingGroupName="former", InstanceIds=ids, ShouldDecrementDesiredCapacity=True)
-    zk = region.group(0, settings=merged(PATIENT, settings))
+    zk = region.group(0, settings=deep_merge(LONG_TIMEOUTS, settings))
     for server in servers:
         region.give_role(server.machine, zk)
         zk.machines[server.machine.instance_id] = former.machines.pop(server.machine.instance_id)
@@ -186,11 +186,11 @@ def attach(region: Region, servers: Sequence[Old], settings: Mapping[str, Any]) 
     return zk
 
 
-def await_all(region: Region, servers: Sequence[Old]) -> None:
-    region.wait_until(lambda: all(server.machine.answer() for server in servers), "all servers serve", SECONDS)
+def wait_all_serving(region: Region, servers: Sequence[UnmanagedServer]) -> None:
+    region.wait_until(lambda: all(server.machine.answer() for server in servers), "all servers serve", TIMEOUT_SECONDS)
 
 
-def name_of(address: str) -> str:
+def hostname_for(address: str) -> str:
     """Return a form of the address that counts as a host name: Java and Python both resolve `127.1.515` to 127.1.2.3."""
     one, two, three, four = address.split(".")
     return f"{one}.{two}.{int(three) * 256 + int(four)}"

@@ -13,19 +13,21 @@ from kazoo.exceptions import KazooException, NoNodeError
 from kazoo.handlers.threading import KazooTimeoutError
 from kazoo.retry import KazooRetry
 
-from tests.lab.ensemble import QUIET
-from tests.lab.errors import LabError, NotReached
-from tests.lab.group import DEADLINE, Group
+from tests.lab.ensemble import QUIET_LOGGER
+from tests.lab.errors import ConditionTimeout, LabError
+from tests.lab.group import TIMEOUT_SECONDS, Group
 
-ROOT = "/ledger"
-PAUSE = 0.03  # seconds between writes
-RECONNECT = 0.1  # seconds between attempts while no server serves: the precision of gaps; shorter costs more than a server
-ANSWER = 2.0  # seconds until a write without an answer counts as unknown: neither acknowledged nor lost
-SESSION = 4.0  # seconds
-READ_BACK = 180.0  # seconds until every acknowledged write must have been read
+LEDGER_ZNODE = "/ledger"
+WRITE_INTERVAL_SECONDS = 0.03  # seconds between writes
+RECONNECT_DELAY_SECONDS = (
+    0.1  # seconds between attempts while no server serves: the precision of gaps; shorter costs more than a server
+)
+WRITE_TIMEOUT_SECONDS = 2.0  # seconds until a write without an answer counts as unknown: neither acknowledged nor lost
+SESSION_TIMEOUT_SECONDS = 4.0  # seconds
+READ_BACK_TIMEOUT_SECONDS = 180.0  # seconds until every acknowledged write must have been read
 
 
-class Event(NamedTuple):
+class LedgerEvent(NamedTuple):
     """Something that a test did while the ledger wrote. Times are in seconds since the ledger's beginning."""
 
     name: str
@@ -34,13 +36,13 @@ class Event(NamedTuple):
     longest_gap: float  # the longest time between two acknowledged writes that overlaps the event
 
 
-class Report(NamedTuple):
+class LedgerReport(NamedTuple):
     acknowledged: int
     lost: tuple[int, ...]  # the numbers of acknowledged writes that could not be found
     lost_since: int  # writes of earlier ledgers that were found by the last check, and are missing now
     unknown: int  # writes without an answer, or refused: they may exist or not
     longest_gap: float  # seconds
-    events: tuple[Event, ...]
+    events: tuple[LedgerEvent, ...]
 
 
 class Ledger:
@@ -58,13 +60,13 @@ class Ledger:
         group: Group,
         file: Path | None = None,
         earlier: "list[Ledger] | None" = None,
-        pause: float = PAUSE,
+        pause: float = WRITE_INTERVAL_SECONDS,
         slower: float = 1,
     ) -> None:
         self._pause = pause
         self._slower = slower
         self.name = f"{time.time_ns():x}"
-        self.report: Report | None = None
+        self.report: LedgerReport | None = None
         self.kept: set[int] = set()  # the numbers of the writes that the last check found
         self._earlier = earlier if earlier is not None else []
         self._group = group
@@ -77,7 +79,7 @@ class Ledger:
         self._unknown = 0
         self._followed = ""
         self._ended = threading.Event()
-        self._pen = threading.Lock()  # held during a write, and by code that wants no writes
+        self._write_lock = threading.Lock()  # held during a write, and by code that wants no writes
         self._error: BaseException | None = None
         self._thread = threading.Thread(target=self._write, daemon=True)
 
@@ -112,7 +114,7 @@ class Ledger:
         """The seconds since the ledger's beginning."""
         return time.monotonic() - self._began
 
-    def wait_writing(self, deadline: float = DEADLINE) -> None:
+    def wait_writing(self, deadline: float = TIMEOUT_SECONDS) -> None:
         """Wait until the ensemble acknowledges a write that begins after this call."""
         begun = self.seconds
         self._group.wait_until(lambda: self._since(begun) >= 2, "the ledger's writes are acknowledged", deadline)
@@ -124,7 +126,7 @@ class Ledger:
     @contextmanager
     def rest(self) -> Iterator[None]:
         """Write nothing inside this block."""
-        with self._pen:
+        with self._write_lock:
             yield
 
     @contextmanager
@@ -151,12 +153,12 @@ class Ledger:
         try:
             with self._client() as client, open(self._file, "a", encoding="ascii") as file:
                 number = 0
-                while not self._ended.wait(self._pause if client.connected else PAUSE):
+                while not self._ended.wait(self._pause if client.connected else WRITE_INTERVAL_SECONDS):
                     self._follow(client)
                     if not client.connected:
                         continue
                     number += 1
-                    with self._pen:
+                    with self._write_lock:
                         acknowledged = self._write_one(client, number)
                     if acknowledged:
                         self._times.append(self.seconds)
@@ -171,7 +173,7 @@ class Ledger:
     def _write_one(self, client: Any, number: int) -> bool:
         """Write one znode, and return whether the ensemble acknowledged it."""
         try:
-            client.create_async(self._path(number), self._value(number)).get(timeout=ANSWER * self._slower)
+            client.create_async(self._path(number), self._value(number)).get(timeout=WRITE_TIMEOUT_SECONDS * self._slower)
         except NoNodeError:
             self._make_root(client)
             return False
@@ -181,7 +183,7 @@ class Ledger:
 
     def _make_root(self, client: Any) -> None:
         with suppress(KazooException, KazooTimeoutError):
-            client.create_async(f"{ROOT}/{self.name}", makepath=True).get(timeout=ANSWER * self._slower)
+            client.create_async(f"{LEDGER_ZNODE}/{self.name}", makepath=True).get(timeout=WRITE_TIMEOUT_SECONDS * self._slower)
 
     def _follow(self, client: Any) -> None:
         """Give the client the addresses of the machines that live now."""
@@ -191,21 +193,21 @@ class Ledger:
             self._followed = hosts
 
     def _path(self, number: int) -> str:
-        return f"{ROOT}/{self.name}/{number:08d}"
+        return f"{LEDGER_ZNODE}/{self.name}/{number:08d}"
 
     def _value(self, number: int) -> bytes:
         return f"{self.name} {number}".encode()
 
     @contextmanager
     def _client(self) -> Iterator[Any]:
-        again = KazooRetry(max_tries=-1, delay=RECONNECT * self._slower, backoff=1, interrupt=self._ended.is_set)
-        while not (hosts := self._group.hosts) and not self._ended.wait(PAUSE):
+        again = KazooRetry(max_tries=-1, delay=RECONNECT_DELAY_SECONDS * self._slower, backoff=1, interrupt=self._ended.is_set)
+        while not (hosts := self._group.hosts) and not self._ended.wait(WRITE_INTERVAL_SECONDS):
             pass
         client = KazooClient(
             ",".join(hosts) or "127.0.0.1:1",
-            timeout=SESSION * self._slower,
+            timeout=SESSION_TIMEOUT_SECONDS * self._slower,
             connection_retry=again,
-            logger=QUIET,
+            logger=QUIET_LOGGER,
             **self._options,
         )
         client.start_async()
@@ -222,21 +224,25 @@ class Ledger:
 
         Answers count only after a write. A leader without its followers still answers a sync, but acknowledges no write.
         """
-        deadline = time.monotonic() + READ_BACK * self._slower
+        deadline = time.monotonic() + READ_BACK_TIMEOUT_SECONDS * self._slower
         why: BaseException | None = None
         while time.monotonic() < deadline:
-            client = KazooClient(",".join(self._group.hosts), timeout=SESSION * self._slower, logger=QUIET, **self._options)
+            client = KazooClient(
+                ",".join(self._group.hosts), timeout=SESSION_TIMEOUT_SECONDS * self._slower, logger=QUIET_LOGGER, **self._options
+            )
             try:
                 client.start(timeout=15 * self._slower)
-                client.create_async(f"{ROOT}/{self.name}-read", makepath=True, sequence=True).get(timeout=10 * self._slower)
-                client.sync_async(ROOT).get(timeout=10 * self._slower)
-                return tuple(self._missing(client)), sum(ledger._lose_sight(client) for ledger in self._earlier)
+                client.create_async(f"{LEDGER_ZNODE}/{self.name}-read", makepath=True, sequence=True).get(
+                    timeout=10 * self._slower
+                )
+                client.sync_async(LEDGER_ZNODE).get(timeout=10 * self._slower)
+                return tuple(self._missing(client)), sum(ledger._count_newly_lost(client) for ledger in self._earlier)
             except (KazooException, KazooTimeoutError) as error:
                 why = error
             finally:
                 client.stop()
                 client.close()
-        raise NotReached(f"{self.acknowledged} acknowledged writes could not be read back within the time limit: {why!r}")
+        raise ConditionTimeout(f"{self.acknowledged} acknowledged writes could not be read back within the time limit: {why!r}")
 
     def _missing(self, client: Any) -> Iterator[int]:
         answers = [(number, client.get_async(self._path(number))) for number in self._acknowledged]
@@ -249,13 +255,15 @@ class Ledger:
             if value != self._value(number):
                 yield number
 
-    def _lose_sight(self, client: Any) -> int:
+    def _count_newly_lost(self, client: Any) -> int:
         """Return how many of the `kept` writes are missing now, and no longer look for these."""
         try:
-            there = {int(name) for name in client.get_children_async(f"{ROOT}/{self.name}").get(timeout=30 * self._slower)}
+            present = {
+                int(name) for name in client.get_children_async(f"{LEDGER_ZNODE}/{self.name}").get(timeout=30 * self._slower)
+            }
         except NoNodeError:
-            there = set()
-        gone = self.kept - there
+            present = set()
+        gone = self.kept - present
         self.kept -= gone
         return len(gone)
 
@@ -263,7 +271,7 @@ class Ledger:
         """Return when this write was acknowledged, in seconds since the beginning."""
         return self._times[self._acknowledged.index(number)]
 
-    def _account(self, lost: tuple[int, ...], lost_since: int, ended: float) -> Report:
-        events = tuple(Event(name, began, end - began, self.gap(began, end)) for name, began, end in self._events)
+    def _account(self, lost: tuple[int, ...], lost_since: int, ended: float) -> LedgerReport:
+        events = tuple(LedgerEvent(name, began, end - began, self.gap(began, end)) for name, began, end in self._events)
         longest = self.gap(self._times[0], ended) if self._times else ended
-        return Report(len(self._acknowledged), lost, lost_since, self._unknown, longest, events)
+        return LedgerReport(len(self._acknowledged), lost, lost_since, self._unknown, longest, events)

@@ -25,10 +25,10 @@ from pathlib import Path
 from tests.lab import forked, node, processes
 
 PR_SET_CHILD_SUBREAPER = 36  # prctl(2)
-STOP_SECONDS = 20.0  # seconds between TERM and KILL in an orderly shutdown
-REBOOTS = "reboots"  # this file is in the root folder during the shutdown of a reboot
-RESTART = 5.0  # seconds between two starts of `stream`, at least
-LOOK_EVERY = 0.1  # seconds; SIGCHLD reports the end of a process at once
+STOP_TIMEOUT_SECONDS = 20.0  # seconds between TERM and KILL in an orderly shutdown
+REBOOT_MARKER = "reboots"  # this file is in the root folder during the shutdown of a reboot
+STREAM_RESTART_SECONDS = 5.0  # seconds between two starts of `stream`, at least
+POLL_INTERVAL_SECONDS = 0.1  # seconds; SIGCHLD reports the end of a process at once
 
 
 class Init:
@@ -61,7 +61,7 @@ class Init:
             self.watch_server()
             self.watch_files()
             self.start_what_is_due()
-            ready, _, _ = select.select([0, wake, asking, *self.asked.values()], [], [], LOOK_EVERY)
+            ready, _, _ = select.select([0, wake, asking, *self.asked.values()], [], [], POLL_INTERVAL_SECONDS)
             if 0 in ready and not os.read(0, 1):
                 self.say("the region is gone")
                 self.cut()
@@ -69,7 +69,7 @@ class Init:
                 os.read(wake, 512)
             if asking in ready:
                 self.answer(asking)
-            processes.send([pid for pid, connection in self.asked.items() if connection in ready], signal.SIGKILL)
+            processes.send_signal([pid for pid, connection in self.asked.items() if connection in ready], signal.SIGKILL)
             self.reap()
         self.shut_down()
 
@@ -86,7 +86,7 @@ class Init:
     def serve(self) -> socket.socket:
         """Open the socket for this machine's scripts that call zkboot (tests/lab/forked.py)."""
         asking = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-        asking.bind(forked.socket_of(os.getpid()))
+        asking.bind(forked.init_socket_address(os.getpid()))
         asking.listen()
         return asking
 
@@ -96,7 +96,7 @@ class Init:
         If the caller was killed before this process could answer (for example while it was frozen), start nothing.
         """
         connection, _ = asking.accept()
-        message, files, _, _ = socket.recv_fds(connection, forked.LONGEST, 3)
+        message, files, _, _ = socket.recv_fds(connection, forked.MAX_COMMAND_BYTES, 3)
         if not select.select([connection], [], [], 0)[0]:
             folder, *arguments = json.loads(message)
             self.asked[self.fork(arguments, files, folder)] = connection
@@ -114,7 +114,7 @@ class Init:
     def start_what_is_due(self) -> None:
         at_work = set(self.running.values())
         if self.spec["stream"] and "stream" not in at_work and time.monotonic() >= self.next_stream:
-            self.next_stream = time.monotonic() + RESTART
+            self.next_stream = time.monotonic() + STREAM_RESTART_SECONDS
             self.start_zkboot(["stream"], "stream")
         if "script" in at_work:
             return
@@ -128,13 +128,13 @@ class Init:
             self.next_backup = time.monotonic() + self.spec["backup_interval"]
             self.start_zkboot(["backup", "--scheduled"], "backup")
 
-    def start_zkboot(self, arguments: list[str], what: str) -> None:
+    def start_zkboot(self, arguments: list[str], job: str) -> None:
         if not self.spec["forked"]:
-            self.start([*self.spec["command"], *arguments], what, f"{what}.log")
+            self.start([*self.spec["command"], *arguments], job, f"{job}.log")
             return
         nothing = os.open(os.devnull, os.O_RDONLY)
-        log = os.open(self.root / f"{what}.log", os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
-        self.running[self.fork(arguments, [nothing, log, log], str(self.root))] = what
+        log = os.open(self.root / f"{job}.log", os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
+        self.running[self.fork(arguments, [nothing, log, log], str(self.root))] = job
         os.close(nothing)
         os.close(log)
 
@@ -144,16 +144,16 @@ class Init:
         if pid := os.fork():
             return pid
         os.setsid()
-        forked.become(arguments, environment, files, folder)
+        forked.run_zkboot_in_fork(arguments, environment, files, folder)
 
-    def start(self, command: list[str], what: str, log: str) -> None:
+    def start(self, command: list[str], job: str, log: str) -> None:
         actions = [
             (os.POSIX_SPAWN_OPEN, 0, os.devnull, os.O_RDONLY, 0),
             (os.POSIX_SPAWN_OPEN, 1, str(self.root / log), os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644),
             (os.POSIX_SPAWN_DUP2, 1, 2),
         ]
         pid = os.posix_spawn(command[0], command, self.environment(), file_actions=actions, setpgroup=0)
-        self.running[pid] = what
+        self.running[pid] = job
 
     def environment(self) -> dict[str, str]:
         own = {"ZKBOOT_LAB_BOOT": self.boot_id, "ZKBOOT_LAB_INIT": str(os.getpid())}
@@ -171,27 +171,27 @@ class Init:
             if pid == 0:
                 return
             code = os.waitstatus_to_exitcode(status)
-            if (what := self.running.pop(pid, "")) and code:
-                self.say(f"{what} ended with {code}")
+            if (job := self.running.pop(pid, "")) and code:
+                self.say(f"{job} ended with {code}")
             if connection := self.asked.pop(pid, None):
                 with connection, contextlib.suppress(BrokenPipeError):
                     connection.send(str(code).encode())
 
     def watch_server(self) -> None:
         """Run `recover` at once if the server has ended although it should run."""
-        pid = processes.pid_of(Path(self.spec["run_dir"]) / "zookeeper.pid")
-        if self.server and not processes.alive(self.server):
+        pid = processes.read_pid_file(Path(self.spec["run_dir"]) / "zookeeper.pid")
+        if self.server and not processes.is_alive(self.server):
             if (Path(self.spec["run_dir"]) / "zookeeper.wanted").exists() and pid in (0, self.server):
                 self.say(f"server {self.server} has ended unexpectedly: recover at once")
                 self.next_recover = 0.0
             self.server = 0
-        if pid and processes.alive(pid):
+        if pid and processes.is_alive(pid):
             self.server = pid
 
     def watch_files(self) -> None:
         """Run `recover` at once, or after the present one, if the server looks for a leader or its configuration changed."""
         files = Path(self.spec["run_dir"]) / "elections", Path(self.spec["conf_dir"]) / "zoo.cfg"
-        changed = tuple(processes.modified(file) for file in files)
+        changed = tuple(processes.mtime_or_zero(file) for file in files)
         if changed != self.watched and "script" not in self.running.values():
             self.next_recover = 0.0
         self.watched = changed
@@ -199,24 +199,24 @@ class Init:
     def shut_down(self) -> None:
         """Shut down like a service manager: send TERM to all processes, later KILL to those that are left."""
         self.say("shutting down")
-        self.end([pid for pid, what in self.running.items() if what == "stream"])
-        self.end(processes.of_machine(os.getpid(), str(self.root)))
-        if self.spec["command"][-1] == node.__name__ and not (self.root / REBOOTS).exists():
+        self.end([pid for pid, job in self.running.items() if job == "stream"])
+        self.end(processes.machine_pids(os.getpid(), str(self.root)))
+        if self.spec["command"][-1] == node.__name__ and not (self.root / REBOOT_MARKER).exists():
             self.start_zkboot(["shutdown"], "shutdown")
-            seconds = float(self.spec["environment"].get("ZKBOOT_LAB_SHUTDOWN", STOP_SECONDS))
-            self.wait_for([pid for pid, what in self.running.items() if what == "shutdown"], seconds)
+            seconds = float(self.spec["environment"].get("ZKBOOT_LAB_SHUTDOWN", STOP_TIMEOUT_SECONDS))
+            self.wait_for([pid for pid, job in self.running.items() if job == "shutdown"], seconds)
         processes.kill_all(os.getpid(), str(self.root))
         self.say("power off")
 
     def end(self, left: Collection[int]) -> None:
-        processes.send(left, signal.SIGCONT)
-        processes.send(left, signal.SIGTERM)
+        processes.send_signal(left, signal.SIGCONT)
+        processes.send_signal(left, signal.SIGTERM)
         self.wait_for(left)
 
-    def wait_for(self, left: Collection[int], seconds: float = STOP_SECONDS) -> None:
+    def wait_for(self, left: Collection[int], seconds: float = STOP_TIMEOUT_SECONDS) -> None:
         """Wait until these processes have ended, but no longer than a service manager waits."""
         deadline = time.monotonic() + seconds
-        while any(map(processes.alive, left)) and time.monotonic() < deadline:
+        while any(map(processes.is_alive, left)) and time.monotonic() < deadline:
             self.reap()
             time.sleep(0.02)
 
@@ -225,7 +225,7 @@ class Init:
             log.write(f"{datetime.now(UTC):%H:%M:%S.%f} {sentence}\n")
 
 
-def boot(root: str) -> None:
+def run_init(root: str) -> None:
     """Make this process the init of the machine with this root folder."""
     ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
     Init(Path(root)).run()

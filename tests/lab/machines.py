@@ -15,18 +15,18 @@ from typing import Any, BinaryIO, NamedTuple
 
 from tests.lab import ensemble, forked, processes
 from tests.lab.errors import LabError, NotPossibleHere
-from tests.lab.inits import inits
-from tests.lab.machine import REBOOTS
+from tests.lab.inits import get_fork_server
+from tests.lab.machine import REBOOT_MARKER
 from tests.lab.network import Network
-from tests.lab.user_data import runcmd, zkboot_toml
+from tests.lab.user_data import render_zkboot_toml, runcmd_script
 from zkboot.settings.keys import Backup
 
 CHECKOUT = Path(__file__).resolve().parents[2]
-LOGS = ("cloud-init-output.log", "recover.log", "backup.log", "stream.log", "shutdown.log", "machine.log")
-MARKER = ".zkboot-volume"
+LOG_FILES = ("cloud-init-output.log", "recover.log", "backup.log", "stream.log", "shutdown.log", "machine.log")
+VOLUME_MARKER = ".zkboot-volume"
 
 
-class Site(NamedTuple):
+class MachineSpec(NamedTuple):
     """The place of a machine, and the programs that it runs."""
 
     instance_id: str
@@ -47,7 +47,7 @@ class Machine:
 
     SHUTDOWN_SECONDS = 60.0
 
-    def __init__(self, site: Site) -> None:
+    def __init__(self, site: MachineSpec) -> None:
         self.instance_id = site.instance_id
         self.address = site.address
         self.zone = site.zone
@@ -56,7 +56,7 @@ class Machine:
         self.client_port: int = site.settings.get("zookeeper", {}).get("client_port", ensemble.CLIENT_PORT)
         self.network = site.network
         self.command = list(site.command)
-        self.environment = dict(site.environment) | {processes.MARK: str(site.root), "PYTHONPATH": str(CHECKOUT)}
+        self.environment = dict(site.environment) | {processes.MACHINE_VARIABLE: str(site.root), "PYTHONPATH": str(CHECKOUT)}
         self.environment["PATH"] = f"{site.root}/bin:{site.environment['PATH']}"
         self._init: Any = None
         self._build(site)
@@ -64,13 +64,13 @@ class Machine:
     def __repr__(self) -> str:
         return f"{self.instance_id} ({self.address})"
 
-    def _build(self, site: Site) -> None:
+    def _build(self, site: MachineSpec) -> None:
         node = site.settings["node"]
         for folder in (node["conf_dir"], node["state_dir"], node["run_dir"], self.root / "home", self.root / "vol"):
             Path(folder).mkdir(parents=True, exist_ok=True)
-        (self.root / "vol" / MARKER).touch()
+        (self.root / "vol" / VOLUME_MARKER).touch()
         (self.root / "etc").mkdir(exist_ok=True)
-        (self.root / "etc/zkboot.toml").write_text(zkboot_toml(site.settings))
+        (self.root / "etc/zkboot.toml").write_text(render_zkboot_toml(site.settings))
         (self.root / "bin").mkdir(exist_ok=True)
         zkboot = [sys.executable, "-IS", forked.__file__] if site.forked else self.command
         scripts = {
@@ -85,7 +85,7 @@ class Machine:
         spec = {
             "command": self.command,
             "forked": site.forked,
-            "first_boot": runcmd(),
+            "first_boot": runcmd_script(),
             "recover_interval": site.recover_interval,
             "first_backup": site.backups[0],
             "backup_interval": site.backups[1],
@@ -113,7 +113,7 @@ class Machine:
 
     def _boot(self, log: BinaryIO) -> Any:
         """Start the machine's init and return it. It has the methods of subprocess.Popen."""
-        return inits(self.network.apart).boot(self.root, log)
+        return get_fork_server(self.network.apart).boot(self.root, log)
 
     def _forget(self) -> None:
         """Empty the folders that a real machine keeps only in memory (/run)."""
@@ -127,9 +127,9 @@ class Machine:
         if self._init is not None:
             self._unplug()
             if self.on:
-                processes.cut(self._init.pid, str(self.root))
+                processes.cut_power(self._init.pid, str(self.root))
             processes.kill_all(self._init.pid, str(self.root))
-            self._switched_off()
+            self._finish_power_off()
 
     def shut_down(self) -> None:
         """Shut the machine down in order, as EC2 does before it terminates an instance."""
@@ -140,22 +140,22 @@ class Machine:
             except subprocess.TimeoutExpired:
                 self.power_cut()
             processes.kill_all(self._init.pid, str(self.root))
-            self._switched_off()
+            self._finish_power_off()
 
     def _unplug(self) -> None:
         if not self._init.stdin.closed:  # otherwise it is off already, and its address may belong to a successor
             self.network.unplug(self._init.pid, self.address)
 
-    def _switched_off(self) -> None:
+    def _finish_power_off(self) -> None:
         assert self._init is not None and self._init.stdin is not None
         self._unplug()
         self._init.wait()
         self._init.stdin.close()
 
     def reboot(self) -> None:
-        (self.root / REBOOTS).touch()
+        (self.root / REBOOT_MARKER).touch()
         self.shut_down()
-        (self.root / REBOOTS).unlink()
+        (self.root / REBOOT_MARKER).unlink()
         self.power_on()
 
     # The server and zkboot
@@ -163,8 +163,8 @@ class Machine:
     @property
     def server_pid(self) -> int:
         """The server's process id, or 0 if no server runs."""
-        pid = processes.pid_of(Path(self.settings["node"]["run_dir"]) / "zookeeper.pid")
-        return pid if pid and processes.alive(pid) else 0
+        pid = processes.read_pid_file(Path(self.settings["node"]["run_dir"]) / "zookeeper.pid")
+        return pid if pid and processes.is_alive(pid) else 0
 
     def kill_server(self) -> None:
         self._signal_server(signal.SIGKILL)
@@ -187,24 +187,24 @@ class Machine:
 
     def zkboot_pids(self) -> set[int]:
         """Return the running zkboot processes: all processes of the machine except its server."""
-        pids = processes.of_machine(self._init.pid, str(self.root)) if self._init else set()
+        pids = processes.machine_pids(self._init.pid, str(self.root)) if self._init else set()
         return {pid for pid in pids if Path(processes.command_line(pid)[0]).name != "java"}
 
     def freeze_zkboot(self) -> None:
         """Stop all zkboot processes and the init. No new cycle starts until `thaw_zkboot`."""
         assert self._init is not None
         processes.freeze([self._init.pid])
-        while moving := processes.moving(self.zkboot_pids()):  # a process may have started another one before it stopped
+        while moving := processes.unfrozen_pids(self.zkboot_pids()):  # a process may have started another one before it stopped
             processes.freeze(moving)
 
     def thaw_zkboot(self) -> None:
         assert self._init is not None
-        processes.send([*self.zkboot_pids(), self._init.pid], signal.SIGCONT)
+        processes.send_signal([*self.zkboot_pids(), self._init.pid], signal.SIGCONT)
 
     def kill_zkboot(self) -> int:
         """Kill all running zkboot processes with KILL, and return how many they were."""
         pids = self.zkboot_pids()
-        processes.send(pids, signal.SIGKILL)
+        processes.send_signal(pids, signal.SIGKILL)
         return len(pids)
 
     def start_zkboot(self, *arguments: str) -> subprocess.Popen[str]:
@@ -213,12 +213,12 @@ class Machine:
             time.sleep(0.02)
         command = [*self.command, *arguments]
         if self._init is not None and self.on:
-            frozen = processes.stat(self._init.pid)[0] == "T"  # a frozen init cannot answer a script
+            frozen = processes.state_and_parent(self._init.pid)[0] == "T"  # a frozen init cannot answer a script
             command = self.network.typed(self._init.pid, command if frozen else [f"{self.root}/bin/zkboot", *arguments])
         return subprocess.Popen(
             command,
             cwd=self.root,
-            env=self.typed_environment(),
+            env=self.shell_environment(),
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
@@ -236,7 +236,7 @@ class Machine:
             raise LabError(f"zkboot {' '.join(arguments)} on {self} took longer than {timeout:g} s and said: {output}") from None
         return subprocess.CompletedProcess(process.args, process.returncode, output)
 
-    def typed_environment(self) -> dict[str, str]:
+    def shell_environment(self) -> dict[str, str]:
         """Return the environment of commands that are typed on this machine."""
         boot = self.root / "boot.json"
         return (
@@ -283,7 +283,7 @@ class Machine:
         return (self.root / "step-done").exists()
 
     @property
-    def steps_met(self) -> list[str]:
+    def triggered_step_faults(self) -> list[str]:
         """The orders that were carried out, in their order."""
         return (self.root / "step-done").read_text().splitlines() if self.stopped_at_step else []
 
@@ -293,7 +293,7 @@ class Machine:
         assert self._init is not None
         self.network.cut(self._init.pid, [other.address])
 
-    def reach_again(self, other: "Machine") -> None:
+    def restore_packets_to(self, other: "Machine") -> None:
         """Undo `lose_packets_to`. A machine that is off, or has rebooted since, has already forgotten the loss."""
         assert self._init is not None
         if self.on:
@@ -304,7 +304,7 @@ class Machine:
     def wipe_disk(self) -> None:
         """Empty the data volume, as if freshly formatted and mounted."""
         for entry in (self.root / "vol").iterdir():
-            if entry.name == MARKER:
+            if entry.name == VOLUME_MARKER:
                 continue
             shutil.rmtree(entry) if entry.is_dir() else entry.unlink()
 
@@ -363,21 +363,21 @@ class Machine:
 
     def log(self) -> str:
         """Return the logs of cloud-init, the timers and the machine itself, file after file."""
-        return "".join((self.root / name).read_text(errors="replace") for name in LOGS if (self.root / name).exists())
+        return "".join((self.root / name).read_text(errors="replace") for name in LOG_FILES if (self.root / name).exists())
 
     def said(self, pattern: str) -> str:
         """Return the last log line that matches the regular expression, or "" if no line does."""
         lines = [line for line in self.log().splitlines() if re.search(pattern, line)]
         return lines[-1] if lines else ""
 
-    def last_words(self, count: int = 5) -> str:
+    def log_excerpt(self, count: int = 5) -> str:
         """Return the end of each log, for the message of a failure."""
         parts = []
-        for path in [self.root / name for name in (*LOGS, "var/zkboot/zookeeper.log")]:
+        for path in [self.root / name for name in (*LOG_FILES, "var/zkboot/zookeeper.log")]:
             if path.exists() and (lines := path.read_text(errors="replace").splitlines()):
                 parts.append(f"  {path.name}:\n" + "\n".join(f"    {line[:400]}" for line in lines[-count:]))
         return f"{self}, {'on' if self.on else 'off'}, {self.answer() or 'no answer'}\n" + "\n".join(parts)
 
-    def answer(self) -> ensemble.Answer | None:
+    def answer(self) -> ensemble.SrvrResponse | None:
         """Return the server's answer to `srvr`, or None if it does not serve."""
-        return ensemble.ask(self.address, port=self.client_port) if self.on else None
+        return ensemble.query_srvr(self.address, port=self.client_port) if self.on else None

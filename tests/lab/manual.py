@@ -3,12 +3,14 @@
 import re
 from textwrap import dedent
 
-FENCED = re.compile(r"^( *)```(\w*)\n(.*?)^\1```$", re.MULTILINE | re.DOTALL)
+FENCED_BLOCK_PATTERN = re.compile(r"^( *)```(\w*)\n(.*?)^\1```$", re.MULTILINE | re.DOTALL)
 
 
 def code_blocks(markdown: str, *languages: str) -> list[str]:
     """Return the fenced blocks of a page, without their indentation. If languages are given, only the blocks in these count."""
-    return [dedent(code) for _, language, code in FENCED.findall(markdown) if not languages or language in languages]
+    return [
+        dedent(code) for _, language, code in FENCED_BLOCK_PATTERN.findall(markdown) if not languages or language in languages
+    ]
 
 
 def code_lines(markdown: str, *languages: str) -> list[str]:

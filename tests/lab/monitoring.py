@@ -14,27 +14,27 @@ from botocore.parsers import QueryParser
 from botocore.serialize import QuerySerializer
 from botocore.session import get_session
 
-from tests.lab.faults import Answer
+from tests.lab.faults import HttpResponse
 
-PATH = "/service/GraniteServiceVersion20100801/operation/"
-HEADERS = [("Content-Type", "application/cbor"), ("smithy-protocol", "rpc-v2-cbor")]
+CBOR_PATH = "/service/GraniteServiceVersion20100801/operation/"
+CBOR_HEADERS = [("Content-Type", "application/cbor"), ("smithy-protocol", "rpc-v2-cbor")]
 
 
 @cache
-def model() -> Any:
+def cloudwatch_model() -> Any:
     return get_session().get_service_model("cloudwatch")
 
 
-def spoken(environ: dict[str, Any]) -> bool:
-    return bool(environ["PATH_INFO"].startswith(PATH))
+def is_cbor_request(environ: dict[str, Any]) -> bool:
+    return bool(environ["PATH_INFO"].startswith(CBOR_PATH))
 
 
-def told_as_query(environ: dict[str, Any], body: bytes, carry_out: Callable[[dict[str, Any]], Answer]) -> Answer:
+def forward_as_query(environ: dict[str, Any], body: bytes, carry_out: Callable[[dict[str, Any]], HttpResponse]) -> HttpResponse:
     """Translate the request for `carry_out`, which answers in the query protocol, and return the answer in CBOR."""
-    operation = model().operation_model(environ["PATH_INFO"].removeprefix(PATH))
+    operation = cloudwatch_model().operation_model(environ["PATH_INFO"].removeprefix(CBOR_PATH))
     form = QuerySerializer().serialize_to_request(cbor2.loads(body) if body else {}, operation)["body"]
     encoded = urlencode(form).encode()
-    asked = {
+    query_environ = {
         **environ,
         "PATH_INFO": "/",
         "RAW_URI": "/",
@@ -43,11 +43,11 @@ def told_as_query(environ: dict[str, Any], body: bytes, carry_out: Callable[[dic
         "CONTENT_LENGTH": str(len(encoded)),
         "wsgi.input": io.BytesIO(encoded),
     }
-    answer = carry_out(asked)
+    answer = carry_out(query_environ)
     status = int(answer.status.split()[0])
-    told = QueryParser().parse({"status_code": status, "headers": {}, "body": answer.body}, operation.output_shape)
-    told.pop("ResponseMetadata", None)
+    parsed = QueryParser().parse({"status_code": status, "headers": {}, "body": answer.body}, operation.output_shape)
+    parsed.pop("ResponseMetadata", None)
     if status >= 400:
-        error = told["Error"]
-        told = {"__type": error["Code"], "message": error["Message"]}
-    return Answer(answer.status, HEADERS, cbor2.dumps(told, datetime_as_timestamp=True))
+        error = parsed["Error"]
+        parsed = {"__type": error["Code"], "message": error["Message"]}
+    return HttpResponse(answer.status, CBOR_HEADERS, cbor2.dumps(parsed, datetime_as_timestamp=True))

@@ -12,15 +12,15 @@ from rich.progress import BarColumn, Progress, SpinnerColumn, TextColumn, TimeEl
 from rich.table import Table
 from rich.text import Text
 
-INSTANCE = re.compile(r"\bi-[0-9a-f]{17}\b")
-SHORT = len("i-0123")
+INSTANCE_ID_PATTERN = re.compile(r"\bi-[0-9a-f]{17}\b")
+SHORT_ID_LENGTH = len("i-0123")
 PLAIN_WIDTH = 120  # columns, if there is no terminal
-MACHINES = ("cyan", "magenta", "yellow", "green", "blue", "bright_red", "bright_cyan", "bright_magenta")
+MACHINE_COLOURS = ("cyan", "magenta", "yellow", "green", "blue", "bright_red", "bright_cyan", "bright_magenta")
 
 
-def short(text: str) -> str:
+def shorten_instance_ids(text: str) -> str:
     """Shorten the instance ids in a text. The lab's command line accepts the short ids."""
-    return INSTANCE.sub(lambda match: match[0][:SHORT], text)
+    return INSTANCE_ID_PATTERN.sub(lambda match: match[0][:SHORT_ID_LENGTH], text)
 
 
 class Narrator:
@@ -59,19 +59,19 @@ class Narrator:
 
     def moves(self, text: str) -> None:
         """Set the text of the last line while the demo waits."""
-        self._progress.update(self._task, description=short(text))
+        self._progress.update(self._task, description=shorten_instance_ids(text))
 
     def does(self, text: str) -> None:
         """Print what the demo does to a machine or to the group."""
-        self._line("", Text(short(text), "bold red"))
+        self._line("", Text(shorten_instance_ids(text), "bold red"))
 
     def happens(self, who: str, text: str, quoted: bool) -> None:
         """Print an event of the region, or a sentence of zkboot on that machine."""
-        words = short(text)
+        words = shorten_instance_ids(text)
         self._line(who, Text(f"“{words}”", self._colour(who)) if quoted else Text(words, "dim"))
 
     def reached(self, text: str) -> None:
-        self._line("", Text(f"✔ {short(text)}", "bold green"))
+        self._line("", Text(f"✔ {shorten_instance_ids(text)}", "bold green"))
 
     def command(self, command: str, what: str) -> None:
         """Print a command for the reader to paste into a shell. It is never wrapped."""
@@ -85,11 +85,11 @@ class Narrator:
         line.add_column(width=6, justify="right")
         line.add_column(width=6)
         line.add_column()
-        line.add_row(Text(f"{self.seconds:.1f}", "dim"), Text(short(who), self._colour(who)), text)
+        line.add_row(Text(f"{self.seconds:.1f}", "dim"), Text(shorten_instance_ids(who), self._colour(who)), text)
         self.console.print(line)
 
     def _colour(self, who: str) -> str:
-        return self._colours.setdefault(who, MACHINES[len(self._colours) % len(MACHINES)]) if who else ""
+        return self._colours.setdefault(who, MACHINE_COLOURS[len(self._colours) % len(MACHINE_COLOURS)]) if who else ""
 
     def table(self, title: str, columns: Iterable[str], rows: Iterable[tuple[str, ...]], total: tuple[str, ...]) -> None:
         table = Table(title=title, title_justify="left", title_style="bold", box=box.SIMPLE_HEAD, show_footer=True)

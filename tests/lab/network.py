@@ -13,17 +13,17 @@ from pathlib import Path
 from typing import IO, Protocol
 
 from tests.lab.errors import NotPossibleHere
-from tests.lab.isolation import CLONE_NEWNET, VOID, ip, isolated, libc
-from tests.lab.processes import stat
+from tests.lab.isolation import BLACKHOLE_RULE, CLONE_NEWNET, call_libc, is_isolated, run_ip_commands
+from tests.lab.processes import state_and_parent
 
-NOBODY = "02:00:00:00:00:01"  # no interface has this hardware address: packets to it are lost without an error
-GATEWAY = "02:00:00:00:00:02"  # the hardware address of the bridge
+UNUSED_MAC = "02:00:00:00:00:01"  # no interface has this hardware address: packets to it are lost without an error
+BRIDGE_MAC = "02:00:00:00:00:02"  # the hardware address of the bridge
 IMDS_PORT = 1338
 # After three ARP requests without an answer, Linux would tell the sender that the host is unreachable.
-ENDLESS_ARP = "ntable change name arp_cache dev {} mcast_probes 1000000"
+ENDLESS_ARP_COMMAND = "ntable change name arp_cache dev {} mcast_probes 1000000"
 
 
-class Running(Protocol):
+class RunningInit(Protocol):
     """A machine's init, with the methods of subprocess.Popen."""
 
     @property
@@ -49,7 +49,7 @@ class Network(Protocol):
     def metadata(self, address: str) -> tuple[str, int]:
         """Return host and port for the metadata service of the machine with this address (port 0: any)."""
 
-    def plug(self, init: Running, address: str) -> None:
+    def plug(self, init: RunningInit, address: str) -> None:
         """Connect a machine whose init has started, and let the init continue."""
 
     def unplug(self, init: int, address: str) -> None:
@@ -79,7 +79,7 @@ class Loopback:
         self._lock = threading.Lock()
 
     def prefixes(self) -> Iterator[str]:
-        busy = listening() | silenced()
+        busy = listening_ranges() | blackholed_ranges()
         yield from (f"127.{second}" for second in self.CANDIDATES if second not in busy)
 
     def close(self) -> None:
@@ -88,7 +88,7 @@ class Loopback:
     def metadata(self, address: str) -> tuple[str, int]:
         return address, IMDS_PORT
 
-    def plug(self, init: Running, address: str) -> None:
+    def plug(self, init: RunningInit, address: str) -> None:
         self._silence(False, address)
 
     def unplug(self, init: int, address: str) -> None:
@@ -97,9 +97,11 @@ class Loopback:
     def _silence(self, silent: bool, *addresses: str) -> None:
         with self._lock:
             changed = {address for address in addresses if (address in self._silent) != silent}
-            if changed and isolated():
+            if changed and is_isolated():
                 verb = "add" if silent else "delete"
-                ip(*(f"rule {verb} {way} {address} {VOID}" for address in changed for way in ("to", "from")))
+                run_ip_commands(
+                    *(f"rule {verb} {way} {address} {BLACKHOLE_RULE}" for address in changed for way in ("to", "from"))
+                )
                 self._silent ^= changed
 
     def typed(self, init: int, command: Sequence[str]) -> list[str]:
@@ -126,63 +128,72 @@ class Namespaces:
 
     def prefixes(self) -> Iterator[str]:
         before = os.open("/proc/thread-self/ns/net", os.O_RDONLY)
-        libc("unshare", CLONE_NEWNET)
+        call_libc("unshare", CLONE_NEWNET)
         self._before = before
-        ip("link set lo up", "link add lab type bridge", f"address add {self.PREFIX}.0.2/16 dev lab", "link set lab up")
+        run_ip_commands(
+            "link set lo up", "link add lab type bridge", f"address add {self.PREFIX}.0.2/16 dev lab", "link set lab up"
+        )
         # Without its own hardware address, the bridge takes that of a port, and loses it with that machine.
-        ip(f"link set lab address {GATEWAY}", ENDLESS_ARP.format("lab"))
+        run_ip_commands(f"link set lab address {BRIDGE_MAC}", ENDLESS_ARP_COMMAND.format("lab"))
         yield self.PREFIX
 
     def close(self) -> None:
         if self._before >= 0:
-            libc("setns", self._before, CLONE_NEWNET)
+            call_libc("setns", self._before, CLONE_NEWNET)
             os.close(self._before)
 
     def metadata(self, address: str) -> tuple[str, int]:
         return f"{self.PREFIX}.0.2", 0
 
-    def plug(self, init: Running, address: str) -> None:
+    def plug(self, init: RunningInit, address: str) -> None:
         assert init.stdin is not None
-        forking = os.readlink(f"/proc/{stat(init.pid)[1]}/ns/net")  # after the first region, this is not the thread's own
+        forking = os.readlink(
+            f"/proc/{state_and_parent(init.pid)[1]}/ns/net"
+        )  # after the first region, this is not the thread's own
         while os.readlink(f"/proc/{init.pid}/ns/net") == forking:
             os.sched_yield()
         self.wire(init.pid, address)
-        ip(ENDLESS_ARP.format("eth0"), prefix=self.typed(init.pid, ()))
+        run_ip_commands(ENDLESS_ARP_COMMAND.format("eth0"), prefix=self.typed(init.pid, ()))
         init.stdin.write(b"\n")
         init.stdin.flush()
 
     def unplug(self, init: int, address: str) -> None:
         with suppress(NotPossibleHere):  # the interface may have ended with the machine's processes
-            ip(f"link set m{init} nomaster")
+            run_ip_commands(f"link set m{init} nomaster")
 
     def wire(self, init: int, address: str) -> None:
         """Connect a machine to the region's bridge. It has the same hardware address after a reboot."""
         hardware = f"02:00:{socket.inet_aton(address).hex(':')}"
-        ip(f"link add m{init} type veth peer name eth0 address {hardware} netns {init}", f"link set m{init} master lab up")
-        ip("link set lo up", f"address add {address}/16 dev eth0", "link set eth0 up", prefix=self.typed(init, ()))
+        run_ip_commands(
+            f"link add m{init} type veth peer name eth0 address {hardware} netns {init}", f"link set m{init} master lab up"
+        )
+        run_ip_commands("link set lo up", f"address add {address}/16 dev eth0", "link set eth0 up", prefix=self.typed(init, ()))
 
     def typed(self, init: int, command: Sequence[str]) -> list[str]:
         return ["nsenter", f"--net=/proc/{init}/ns/net", *command]
 
     def cut(self, init: int, others: Sequence[str]) -> None:
-        ip(*(f"neigh replace {other} lladdr {NOBODY} dev eth0 nud permanent" for other in others), prefix=self.typed(init, ()))
+        run_ip_commands(
+            *(f"neigh replace {other} lladdr {UNUSED_MAC} dev eth0 nud permanent" for other in others),
+            prefix=self.typed(init, ()),
+        )
 
     def mend(self, init: int, others: Sequence[str]) -> None:
-        ip(*(f"neigh del {other} dev eth0" for other in others), prefix=self.typed(init, ()))
+        run_ip_commands(*(f"neigh del {other} dev eth0" for other in others), prefix=self.typed(init, ()))
 
 
-def silenced() -> set[int]:
+def blackholed_ranges() -> set[int]:
     """Return the second bytes of the loopback addresses that are silent. A region that was killed leaves some."""
-    return set(map(int, re.findall(r" 127\.(\d+)\.", ip("rule list")))) if isolated() else set()
+    return set(map(int, re.findall(r" 127\.(\d+)\.", run_ip_commands("rule list")))) if is_isolated() else set()
 
 
-def listening() -> set[int]:
+def listening_ranges() -> set[int]:
     """Return the second bytes of the loopback addresses on which a process listens (proc(5), /proc/net/tcp: state 0A)."""
-    found = set()
+    second_bytes = set()
     for table in ("/proc/net/tcp", "/proc/net/tcp6"):
         for line in Path(table).read_text().splitlines()[1:] if os.path.exists(table) else []:
             _, local, _, state, *_ = line.split()
             address = socket.inet_ntoa(bytes.fromhex(local.partition(":")[0][-8:])[::-1])
             if state == "0A" and address.startswith("127."):
-                found.add(int(address.split(".")[1]))
-    return found
+                second_bytes.add(int(address.split(".")[1]))
+    return second_bytes

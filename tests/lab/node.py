@@ -18,7 +18,7 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from tests.lab.processes import stat
+from tests.lab.processes import state_and_parent
 
 
 def main() -> int | None:
@@ -32,13 +32,13 @@ def main() -> int | None:
         import zkboot.monitoring.figures
 
         zkboot.monitoring.metrics_collector.JOURNAL_SOCKET_PATH = os.environ["ZKBOOT_LAB_JOURNAL"]
-    interrupt()
+    install_step_faults()
     from zkboot.__main__ import main as zkboot_main
 
     return zkboot_main()
 
 
-def interrupt() -> None:
+def install_step_faults() -> None:
     """Install the hook that carries out the orders.
 
     A file beside the machine's settings lists the orders that were carried out.
@@ -55,34 +55,34 @@ def interrupt() -> None:
         met = shared.read_text().splitlines() if shared.exists() else []
         for order in orders:
             if order.startswith(f"{when}:{step}:") and order not in met:
-                happen(order.split(":")[2], lambda order=order: note({done, shared}, order))
+                trigger_fault(order.split(":")[2], lambda order=order: record_triggered_fault({done, shared}, order))
 
     zkboot.steps.hook = hook
 
 
-def note(paths: set[Path], order: str) -> None:
+def record_triggered_fault(paths: set[Path], order: str) -> None:
     for path in paths:
         with open(path, "a", encoding="utf-8") as file:
             file.write(f"{order}\n")
 
 
-def happen(what: str, note_it: Callable[[], None]) -> None:
-    if what == "pause":
-        pause(note_it)
+def trigger_fault(fault: str, record_fault: Callable[[], None]) -> None:
+    if fault == "pause":
+        suspend_process(record_fault)
         return
-    note_it()
-    if what == "kill":
+    record_fault()
+    if fault == "kill":
         os.kill(os.getpid(), signal.SIGKILL)
-    elif what == "exit":
+    elif fault == "exit":
         os._exit(1)
-    elif what == "power":
+    elif fault == "power":
         os.kill(int(os.environ["ZKBOOT_LAB_INIT"]), signal.SIGUSR1)
         signal.pause()
     else:
-        raise ValueError(f"ZKBOOT_LAB_STEP: {what!r} is none of kill, exit, pause, power")
+        raise ValueError(f"ZKBOOT_LAB_STEP: {fault!r} is none of kill, exit, pause, power")
 
 
-def pause(note_it: Callable[[], None]) -> None:
+def suspend_process(record_fault: Callable[[], None]) -> None:
     """Stop this process, then note the order.
 
     The note comes only after this process has stopped, because a reader of the note may let the process continue at once. If the
@@ -92,9 +92,9 @@ def pause(note_it: Callable[[], None]) -> None:
     child = os.fork()
     if not child:
         os.close(stands)
-        while stat(me)[0] not in ("T", "") and not select.select([goes_on], [], [], 0.01)[0]:
+        while state_and_parent(me)[0] not in ("T", "") and not select.select([goes_on], [], [], 0.01)[0]:
             pass
-        note_it()
+        record_fault()
         os._exit(0)
     os.close(goes_on)
     os.kill(me, signal.SIGSTOP)

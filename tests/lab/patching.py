@@ -10,15 +10,15 @@ from types import ModuleType
 from typing import Any
 
 
-def everywhere(package: ModuleType, name: str, new: Any) -> list[tuple[object, str, Any]]:
+def patches_in_package(package: ModuleType, name: str, new: Any) -> list[tuple[object, str, Any]]:
     """Return the patches that replace a name in each module of a package that has it, whether it defines or imports the name."""
     modules = [package, *(import_module(f"{package.__name__}.{module.name}") for module in iter_modules(package.__path__))]
-    found = [module for module in modules if name in vars(module)]
-    assert len({id(vars(module)[name]) for module in found}) == 1, f"{package.__name__} has not one {name}, but {found}"
-    return [(module, name, new) for module in found]
+    holders = [module for module in modules if name in vars(module)]
+    assert len({id(vars(module)[name]) for module in holders}) == 1, f"{package.__name__} has not one {name}, but {holders}"
+    return [(module, name, new) for module in holders]
 
 
-class Unlocked(cached_property[Any]):
+class LockFreeCachedProperty(cached_property[Any]):
     """A `cached_property` as in Python 3.12 and later: without a lock, which takes more time than most facts."""
 
     def __get__(self, instance: Any, owner: Any = None) -> Any:
@@ -28,11 +28,11 @@ class Unlocked(cached_property[Any]):
         return value
 
 
-def unlock(of: type) -> None:
+def make_properties_lock_free(cls: type) -> None:
     """Replace the cached properties of a class for good, if a test uses very many of its instances."""
-    for part in of.__mro__:
+    for part in cls.__mro__:
         for name, fact in list(vars(part).items()):
             if isinstance(fact, cached_property):
-                made = Unlocked(fact.func)
-                made.__set_name__(part, name)
-                setattr(part, name, made)
+                replacement = LockFreeCachedProperty(fact.func)
+                replacement.__set_name__(part, name)
+                setattr(part, name, replacement)

@@ -10,16 +10,16 @@ import time
 from collections.abc import Iterable
 from pathlib import Path
 
-MARK = "ZKBOOT_LAB_MACHINE"  # its value is the machine's root folder
-CUT_DEADLINE = 60.0  # seconds until a process that survives KILL is an error (the process hangs in the kernel)
+MACHINE_VARIABLE = "ZKBOOT_LAB_MACHINE"  # its value is the machine's root folder
+SIGNAL_TIMEOUT_SECONDS = 60.0  # seconds until a process that survives KILL is an error (the process hangs in the kernel)
 
 
-def alive(pid: int) -> bool:
+def is_alive(pid: int) -> bool:
     """Return whether the process exists and is not a zombie."""
-    return stat(pid)[0] not in ("Z", "X", "")
+    return state_and_parent(pid)[0] not in ("Z", "X", "")
 
 
-def stat(pid: int | str) -> tuple[str, int]:
+def state_and_parent(pid: int | str) -> tuple[str, int]:
     """Return the state letter and the parent of a process, or of a thread `PID/task/TID` (proc(5)).
 
     Returns ("", 0) if it does not exist.
@@ -41,7 +41,7 @@ def command_line(pid: int) -> list[str]:
         return [""]
 
 
-def variable(pid: int, name: str) -> str:
+def environment_variable(pid: int, name: str) -> str:
     """Return a variable of the environment with which a process was started.
 
     Returns "" if the process has no such variable, has ended, or belongs to another user.
@@ -54,30 +54,30 @@ def variable(pid: int, name: str) -> str:
     return next((entry.partition("=")[2] for entry in entries if entry.startswith(name + "=")), "")
 
 
-def mark(root: str, room: int) -> None:
+def write_machine_variable(root: str, room: int) -> None:
     """Write a machine's mark into this process's environment in /proc, over `room` blanks.
 
     Without this, a fork shows its parent's environment there.
     """
     begin, end = map(int, Path("/proc/self/stat").read_text().rpartition(")")[2].split()[47:49])
-    at = ctypes.string_at(begin, end - begin).index(f"{MARK}={' ' * room}\0".encode())
+    at = ctypes.string_at(begin, end - begin).index(f"{MACHINE_VARIABLE}={' ' * room}\0".encode())
     value = root.encode()
     assert len(value) <= room, f"{root}: longer than {room} bytes"
-    ctypes.memmove(begin + at + len(MARK) + 1, value.ljust(room, b"\0"), room)
+    ctypes.memmove(begin + at + len(MACHINE_VARIABLE) + 1, value.ljust(room, b"\0"), room)
 
 
-def of_machine(init: int, root: str) -> set[int]:
+def machine_pids(init: int, root: str) -> set[int]:
     """Return every living process of a machine except its init."""
-    parents = {pid: stat(pid) for pid in every()}
-    found = {pid for pid in parents if variable(pid, MARK) == root}
-    newest = found | {init}
+    parents = {pid: state_and_parent(pid) for pid in all_pids()}
+    pids = {pid for pid in parents if environment_variable(pid, MACHINE_VARIABLE) == root}
+    newest = pids | {init}
     while newest:
-        newest = {pid for pid, (_, parent) in parents.items() if parent in newest} - found - {init}
-        found |= newest
-    return {pid for pid in found - {init, os.getpid()} if parents[pid][0] not in ("Z", "X", "")}
+        newest = {pid for pid, (_, parent) in parents.items() if parent in newest} - pids - {init}
+        pids |= newest
+    return {pid for pid in pids - {init, os.getpid()} if parents[pid][0] not in ("Z", "X", "")}
 
 
-def send(pids: Iterable[int], number: int) -> None:
+def send_signal(pids: Iterable[int], number: int) -> None:
     for pid in pids:
         try:
             os.kill(pid, number)
@@ -88,50 +88,50 @@ def send(pids: Iterable[int], number: int) -> None:
 def freeze(pids: Iterable[int]) -> None:
     """Send STOP to the processes, and return when none of their threads runs any more."""
     frozen = list(pids)
-    send(frozen, signal.SIGSTOP)
-    deadline = time.monotonic() + CUT_DEADLINE
-    while left := moving(frozen):
+    send_signal(frozen, signal.SIGSTOP)
+    deadline = time.monotonic() + SIGNAL_TIMEOUT_SECONDS
+    while left := unfrozen_pids(frozen):
         if time.monotonic() > deadline:
             raise TimeoutError(f"processes {left} do not stop")
         time.sleep(0.005)
 
 
-def moving(pids: Iterable[int]) -> list[int]:
+def unfrozen_pids(pids: Iterable[int]) -> list[int]:
     """Return the processes with a thread that runs or could run."""
-    return [pid for pid in pids if any(state not in "TZX" for state in _threads(pid))]
+    return [pid for pid in pids if any(state not in "TZX" for state in _thread_states(pid))]
 
 
-def _threads(pid: int) -> list[str]:
+def _thread_states(pid: int) -> list[str]:
     try:
-        return [stat(f"{pid}/task/{thread}")[0] for thread in os.listdir(f"/proc/{pid}/task")]
+        return [state_and_parent(f"{pid}/task/{thread}")[0] for thread in os.listdir(f"/proc/{pid}/task")]
     except (FileNotFoundError, ProcessLookupError):
         return []
 
 
-def cut(init: int, root: str) -> None:
+def cut_power(init: int, root: str) -> None:
     """Cut a machine's power.
 
     Stop its init first, so that the init does not react; then kill all other processes, and the init last.
     """
-    send([init], signal.SIGSTOP)
+    send_signal([init], signal.SIGSTOP)
     kill_all(init, root)
-    send([init], signal.SIGKILL)
+    send_signal([init], signal.SIGKILL)
 
 
 def kill_all(init: int, root: str) -> None:
-    deadline = time.monotonic() + CUT_DEADLINE
-    while left := of_machine(init, root):
-        send(left, signal.SIGKILL)
+    deadline = time.monotonic() + SIGNAL_TIMEOUT_SECONDS
+    while left := machine_pids(init, root):
+        send_signal(left, signal.SIGKILL)
         if time.monotonic() > deadline:
             raise TimeoutError(f"processes {sorted(left)} of {root} survive KILL")
         time.sleep(0.005)
 
 
-def every() -> list[int]:
+def all_pids() -> list[int]:
     return [int(name) for name in os.listdir("/proc") if name.isdigit()]
 
 
-def modified(file: Path) -> float:
+def mtime_or_zero(file: Path) -> float:
     """Return when a file was last changed, or 0 if there is none."""
     try:
         return file.stat().st_mtime
@@ -139,7 +139,7 @@ def modified(file: Path) -> float:
         return 0.0
 
 
-def pid_of(file: Path) -> int:
+def read_pid_file(file: Path) -> int:
     """Return the process id at the start of a pid file, or 0 if the file is missing or incomplete."""
     try:
         return int(file.read_text().split()[0])

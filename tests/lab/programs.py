@@ -10,7 +10,7 @@ ROOT = Path(__file__).resolve().parents[2]
 PACKER = ROOT / "packer"
 
 
-def need(program: str) -> str:
+def require_program(program: str) -> str:
     """Return the program's path. If it is not on the PATH, skip the test and name the program."""
     path = shutil.which(program)
     if path is None:
@@ -18,7 +18,7 @@ def need(program: str) -> str:
     return path
 
 
-def run(*command: str | Path, **options: object) -> "subprocess.CompletedProcess[str]":
+def run_program(*command: str | Path, **options: object) -> "subprocess.CompletedProcess[str]":
     """Run a command, with both output streams in `stdout`. A failing command raises no error."""
     return subprocess.run(  # type: ignore[call-overload, no-any-return]
         [str(part) for part in command],
@@ -31,7 +31,7 @@ def run(*command: str | Path, **options: object) -> "subprocess.CompletedProcess
     )
 
 
-def inside(image: Path, *command: str) -> "subprocess.CompletedProcess[str]":
+def run_in_image(image: Path, *command: str) -> "subprocess.CompletedProcess[str]":
     """Run a command of the image inside the image.
 
     The image stays unchanged: written files go into folders that are removed after the command.
@@ -39,4 +39,4 @@ def inside(image: Path, *command: str) -> "subprocess.CompletedProcess[str]":
     script = (
         "mount -t proc proc $0/proc; for folder in run tmp; do mount -t tmpfs tmpfs $0/$folder; done; exec chroot $0 " + '"$@"'
     )
-    return run("unshare", "--mount", "sh", "-euc", script, image, *command)
+    return run_program("unshare", "--mount", "sh", "-euc", script, image, *command)

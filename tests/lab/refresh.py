@@ -18,13 +18,13 @@ from typing import Any
 
 from moto.autoscaling.models import FakeAutoScalingGroup, InstanceState
 
-from tests.lab.autoscaling_zones import fullest
+from tests.lab.autoscaling_zones import fullest_zones
 
 CANCELLING, CANCELLED = "Cancelling", "Cancelled"
-ACTIVE = ("InProgress", CANCELLING)
+ACTIVE_STATUSES = ("InProgress", CANCELLING)
 
 
-class Refresh:
+class InstanceRefresh:
     """One refresh of one group. `versions` holds the version of the launch template from which each instance was launched."""
 
     def __init__(
@@ -59,11 +59,11 @@ class Refresh:
         if not self.surplus(staying) or len(serving) <= desired:
             return None
         going = self.going(staying)
-        zones = fullest([state.availability_zone for state in staying], [state.availability_zone for state in going])
+        zones = fullest_zones([state.availability_zone for state in staying], [state.availability_zone for state in going])
         crowded = (state for state in going if state.availability_zone in zones)
         return min(crowded, key=lambda state: (state.instance.launch_time, state.instance.id))
 
-    def took_one(self) -> None:
+    def count_replacement(self) -> None:
         self.replaced += 1
         passed = [percentage for percentage in self._checkpoints if percentage <= self.percentage]
         if passed:

@@ -29,29 +29,29 @@ from moto.s3.models import s3_backends
 from moto.sts.models import sts_backends
 
 from tests.lab import autoscaling, faults, processes
-from tests.lab.autoscaling_calls import steered
-from tests.lab.corrections import corrected
-from tests.lab.errors import LabError, NotReached
+from tests.lab.autoscaling_calls import patch_moto_autoscaling
+from tests.lab.corrections import apply_moto_corrections
+from tests.lab.errors import ConditionTimeout, LabError
+from tests.lab.failure_artifacts import ArtifactCollector
 from tests.lab.faults import Fault
 from tests.lab.gateway import Gateway
-from tests.lab.group import BUCKET, DEADLINE, ZKBOOT, Group, GroupPlan
+from tests.lab.group import BUCKET, TIMEOUT_SECONDS, ZKBOOT_COMMAND, Group, GroupPlan
 from tests.lab.iam import ACCOUNT, ADMIN_KEY, ADMIN_SECRET, PARTITION
-from tests.lab.imds import Imds, Service, Tree
-from tests.lab.kept import Scene
-from tests.lab.machines import CHECKOUT, Machine, Site
+from tests.lab.imds import Imds, MetadataService, MetadataTree
+from tests.lab.machines import CHECKOUT, Machine, MachineSpec
 from tests.lab.network import Loopback, Network
-from tests.lab.settings import settings
-from tests.lab.spot import NOTICE, ON_DEMAND, moment
+from tests.lab.settings import machine_settings
+from tests.lab.spot import INTERRUPTION_NOTICE_SECONDS, ON_DEMAND, format_metadata_time
 from zkboot.aws.imds import OBSERVER_GROUP_SUFFIX
 
 REGION = "eu-west-1"
 ZONES = ("a", "b", "c")
 AWS_PORT = 4566
-LAB = CHECKOUT / ".lab"
-POLICY = CHECKOUT / "terraform/policies/node.json.tftpl"
-NAMES_POLICY = CHECKOUT / "terraform/policies/names.json.tftpl"
-CREDENTIAL_SECONDS = 6 * 3600
-STORY_LINES = 12
+LAB_DIR = CHECKOUT / ".lab"
+NODE_POLICY_TEMPLATE = CHECKOUT / "terraform/policies/node.json.tftpl"
+DNS_POLICY_TEMPLATE = CHECKOUT / "terraform/policies/names.json.tftpl"
+CREDENTIAL_LIFETIME_SECONDS = 6 * 3600
+EXCERPT_EVENT_LINES = 12
 os.environ["MOTO_EC2_LOAD_DEFAULT_AMIS"] = "false"  # otherwise each region loads 1,291 foreign images, which takes half a second
 
 
@@ -68,7 +68,7 @@ class Region:
         self.groups: dict[str, Group] = {}
         self._instances: dict[str, Instance] = {}
         self.story: list[tuple[float, str]] = []  # (seconds since the beginning, sentence)
-        self._imds: dict[str, Service] = {}
+        self._imds: dict[str, MetadataService] = {}
         self.began = time.time()
         self._began = time.monotonic()
         self._stack = ExitStack()
@@ -77,30 +77,30 @@ class Region:
     # Start and end
 
     def __enter__(self) -> "Region":
-        LAB.mkdir(exist_ok=True)
-        (LAB / ".gitignore").write_text("*\n")
-        sweep()
+        LAB_DIR.mkdir(exist_ok=True)
+        (LAB_DIR / ".gitignore").write_text("*\n")
+        clean_up_dead_regions()
         BackendDict.reset()
         try:
             self._open()
         except BaseException:
             self._stack.close()
             raise
-        self.scene = Scene(self.path, self.last_words).__enter__()
+        self.scene = ArtifactCollector(self.path, self.log_excerpt).__enter__()
         return self
 
     def _open(self) -> None:
         self._stack.callback(self.network.close)
-        self._prefix, self.gateway = first_free(self.network, self._control)
+        self._prefix, self.gateway = open_gateway_in_free_range(self.network, self._control)
         self._stack.callback(self.gateway.close)
-        self.path = LAB / f"{self._prefix}-{os.getpid()}"
+        self.path = LAB_DIR / f"{self._prefix}-{os.getpid()}"
         shutil.rmtree(self.path, ignore_errors=True)
         self.path.mkdir()
         self._stack.callback(shutil.rmtree, self.path, ignore_errors=True)
         self.endpoint = self.gateway.url
         self.autoscaling = autoscaling.AutoScaling(ACCOUNT, self._power_on, self._power_off, self.tell)
-        self._stack.enter_context(steered(self.autoscaling))
-        self._stack.enter_context(corrected())
+        self._stack.enter_context(patch_moto_autoscaling(self.autoscaling))
+        self._stack.enter_context(apply_moto_corrections())
         self._stack.callback(self._switch_off)
         self._stack.callback(self.autoscaling.close)
         s3 = s3_backends[ACCOUNT][PARTITION]
@@ -184,11 +184,11 @@ class Region:
             "backups": f"backups/{plan.cluster}/",
             "streams": f"streams/{plan.cluster}/",
         }
-        iam.put_role_policy(name, "node", Template(POLICY.read_text()).substitute(words))
+        iam.put_role_policy(name, "node", Template(NODE_POLICY_TEMPLATE.read_text()).substitute(words))
         if dns := plan.settings.get("dns"):
             first, _, rest = dns["name"].partition(".")
             words = {"partition": PARTITION, "zone": dns["zone_id"], "name": dns["name"], "each": f"{first}-*.{rest}"}
-            iam.put_role_policy(name, "names", Template(NAMES_POLICY.read_text()).substitute(words))
+            iam.put_role_policy(name, "names", Template(DNS_POLICY_TEMPLATE.read_text()).substitute(words))
         iam.create_instance_profile(name, "/", [name])
         return name
 
@@ -215,10 +215,10 @@ class Region:
         """Make the machine for a launched instance. It is still off."""
         plan = group.plan
         root = self.path / instance.id
-        imds = Imds(*self.network.metadata(instance.private_ip), Metadata(self.autoscaling, instance, f"zkboot-{plan.key}"))
+        imds = Imds(*self.network.metadata(instance.private_ip), MetadataSource(self.autoscaling, instance, f"zkboot-{plan.key}"))
         self._imds[instance.id] = imds
         aws = {"bucket": plan.bucket, "region": plan.aws_region, "endpoint_url": self.endpoint, "metadata_endpoint": imds.url}
-        tables = settings(plan.cluster, aws, root, plan.settings)
+        tables = machine_settings(plan.cluster, aws, root, plan.settings)
         environment = {
             "PATH": os.environ["PATH"],
             "HOME": str(root / "home"),
@@ -229,14 +229,14 @@ class Region:
             "ZKBOOT_LAB_ADDRESS": instance.private_ip,
             **plan.environment(len(group.machines)),
         }
-        site = Site(
+        site = MachineSpec(
             instance_id=instance.id,
             address=instance.private_ip,
             zone=instance.availability_zone,
             root=root,
             network=self.network,
             command=plan.command,
-            forked=plan.forked and plan.command == ZKBOOT,
+            forked=plan.forked and plan.command == ZKBOOT_COMMAND,
             settings=tables,
             environment=environment,
             recover_interval=tables["timing"]["recover_interval"],
@@ -246,7 +246,9 @@ class Region:
 
     def give_role(self, machine: Machine, group: Group) -> None:
         """Give a running machine the role of this group's instances (AssociateIamInstanceProfile)."""
-        self._imds[machine.instance_id].tree = Metadata(self.autoscaling, self._instance(machine), f"zkboot-{group.plan.key}")
+        self._imds[machine.instance_id].tree = MetadataSource(
+            self.autoscaling, self._instance(machine), f"zkboot-{group.plan.key}"
+        )
 
     def _power_off(self, instance: Instance) -> None:
         machine = self.machines[instance.id]
@@ -259,11 +261,11 @@ class Region:
 
     def machine(self, instance_id: str) -> Machine:
         """Return a machine by its instance id, or by a unique beginning of the id."""
-        found = [machine for key, machine in list(self.machines.items()) if key.startswith(instance_id)]
-        if len(found) != 1:
-            problem = "more than one machine" if found else "no such machine"
+        matches = [machine for key, machine in list(self.machines.items()) if key.startswith(instance_id)]
+        if len(matches) != 1:
+            problem = "more than one machine" if matches else "no such machine"
             raise LabError(f"{instance_id}: {problem}; there are {', '.join(self.machines)}")
-        return found[0]
+        return matches[0]
 
     # The ends of instances
 
@@ -280,7 +282,7 @@ class Region:
         machine.power_cut()
         self.terminate(machine)
 
-    def interrupt(self, machine: Machine, notice: float = NOTICE) -> None:
+    def interrupt(self, machine: Machine, notice: float = INTERRUPTION_NOTICE_SECONDS) -> None:
         """Interrupt a spot instance. Its metadata announces this, and EC2 terminates it `notice` seconds later."""
         assert self.purchase(machine) == "spot", f"EC2 does not interrupt {machine}, which is on demand"
         self.autoscaling.interrupt(machine.instance_id, notice)
@@ -307,10 +309,10 @@ class Region:
         moto copies all its data each time it is asked, and this question is frequent.
         """
         if machine.instance_id not in self._instances:
-            self._instances[machine.instance_id] = self._known_to_ec2(machine)
+            self._instances[machine.instance_id] = self._find_moto_instance(machine)
         return self._instances[machine.instance_id]
 
-    def _known_to_ec2(self, machine: Machine) -> Instance:
+    def _find_moto_instance(self, machine: Machine) -> Instance:
         for region in {group.plan.aws_region for group in list(self.groups.values())}:
             for reservation in list(ec2_backends[ACCOUNT][region].reservations.values()):
                 for instance in reservation.instances:
@@ -332,13 +334,13 @@ class Region:
             yield
         finally:
             for machine, unreachable in pairs:
-                machine.reach_again(unreachable)
+                machine.restore_packets_to(unreachable)
 
     # Faults of AWS. Each fault lasts until its end() or until the end of its `with` block.
 
     def aws_outage(self, *machines: Machine) -> Fault:
         """Close connections to AWS at once, for these machines, or for all machines if none is named."""
-        return self._fault(faults.refuse, machines)
+        return self._fault(faults.drop_connection, machines)
 
     def aws_silence(self, *machines: Machine) -> Fault:
         """Let AWS give no answer. Only the client's timeouts end a request."""
@@ -349,7 +351,9 @@ class Region:
 
     def slow(self, ending: str) -> Fault:
         """Send objects slowly, at an eighth of a MiB a second, if their key ends with `ending`."""
-        return self.gateway.add(Fault(faults.slow, (), "s3:GetObject", 0, lambda environ: environ["PATH_INFO"].endswith(ending)))
+        return self.gateway.add(
+            Fault(faults.send_slowly, (), "s3:GetObject", 0, lambda environ: environ["PATH_INFO"].endswith(ending))
+        )
 
     def throttle(self, *machines: Machine, calls: str = "*", times: int = 0) -> Fault:
         return self._fault(faults.throttle, machines, calls, times)
@@ -364,7 +368,7 @@ class Region:
 
     def unlisted(self, machine: Machine, *askers: Machine) -> Fault:
         """Leave that machine's instance out of DescribeInstances for `askers`."""
-        return self._fault(faults.leaving_out(machine.instance_id), askers, "ec2:DescribeInstances")
+        return self._fault(faults.omit_instance(machine.instance_id), askers, "ec2:DescribeInstances")
 
     def lose_zone(self, zone: str) -> Fault:
         """Cut the power of an availability zone ("a") until the region ends.
@@ -374,7 +378,7 @@ class Region:
         """
         lost = {machine.instance_id: machine for machine in self.machines.values() if machine.zone == REGION + zone}
         self.autoscaling.lost_zones.add(REGION + zone)
-        fault = self._fault(faults.disruption(lost), (), "ec2:DescribeInstances")
+        fault = self._fault(faults.zone_disruption(lost), (), "ec2:DescribeInstances")
         for machine in lost.values():
             machine.power_cut()
             self.autoscaling.fail(machine.instance_id)
@@ -383,15 +387,15 @@ class Region:
     def no_capacity(self, *zones: str) -> None:
         """Make launches in these zones ("a") fail from now on. Without a zone, every launch succeeds again."""
         self.autoscaling.full_zones = {REGION + zone for zone in zones}
-        self.autoscaling.poke()
+        self.autoscaling.wake_controller()
 
     def metadata_outage(self, machine: Machine) -> None:
         self._imds[machine.instance_id].down = True
 
-    def metadata_back(self, machine: Machine) -> None:
+    def end_metadata_outage(self, machine: Machine) -> None:
         self._imds[machine.instance_id].down = False
 
-    def _fault(self, effect: faults.Effect, machines: Iterable[Machine], calls: str = "*", times: int = 0) -> Fault:
+    def _fault(self, effect: faults.FaultEffect, machines: Iterable[Machine], calls: str = "*", times: int = 0) -> Fault:
         return self.gateway.add(Fault(effect, tuple(machine.instance_id for machine in machines), calls, times))
 
     # Questions about the region
@@ -424,7 +428,7 @@ class Region:
     def tell(self, sentence: str) -> None:
         self.story.append((time.monotonic() - self._began, sentence))
 
-    def wait_until(self, condition: Callable[[], object], what: str, deadline: float = DEADLINE) -> Any:
+    def wait_until(self, condition: Callable[[], object], what: str, deadline: float = TIMEOUT_SECONDS) -> Any:
         """Wait for the condition's first true value and return it.
 
         After `deadline` seconds, raise NotReached with each machine's last log lines.
@@ -432,22 +436,22 @@ class Region:
         until = time.monotonic() + deadline
         while not (value := condition()):
             if time.monotonic() > until:
-                raise NotReached(f"not within {deadline:g} s: {what}\n{self.last_words()}")
+                raise ConditionTimeout(f"not within {deadline:g} s: {what}\n{self.log_excerpt()}")
             time.sleep(0.1)
         return value
 
-    def last_words(self) -> str:
+    def log_excerpt(self) -> str:
         living = [machine for machine in list(self.machines.values()) if self.ec2_state(machine) != "terminated"]
-        story = "\n".join(f"  {seconds:7.2f} {sentence}" for seconds, sentence in self.story[-STORY_LINES:])
-        return "\n".join(["the region:", story, *(machine.last_words() for machine in living)])
+        story = "\n".join(f"  {seconds:7.2f} {sentence}" for seconds, sentence in self.story[-EXCERPT_EVENT_LINES:])
+        return "\n".join(["the region:", story, *(machine.log_excerpt() for machine in living)])
 
     def _control(self, command: str, arguments: Mapping[str, Any]) -> Any:
-        from tests.lab.control import obey
+        from tests.lab.control import handle_control_command
 
-        return obey(self, command, arguments)
+        return handle_control_command(self, command, arguments)
 
 
-class Metadata:
+class MetadataSource:
     """The metadata of one instance at this moment (EC2 User Guide, "Instance metadata categories")."""
 
     def __init__(self, controller: autoscaling.AutoScaling, instance: Instance, role: str) -> None:
@@ -458,7 +462,7 @@ class Metadata:
         self.vpc: str = instance.vpc_id
         self.credentials = self._assume()
 
-    def __call__(self) -> Tree:
+    def __call__(self) -> MetadataTree:
         instance, zone = self.instance, self.instance.availability_zone
         mac = self.instance.nics[0].mac_address
         document = {
@@ -485,7 +489,7 @@ class Metadata:
             **{f"tags/instance/{tag['key']}": tag["value"] for tag in instance.get_tags()},
         }
         if end := self.controller.interruptions.get(instance.id):
-            meta["spot/instance-action"] = json.dumps({"action": "terminate", "time": moment(end)})
+            meta["spot/instance-action"] = json.dumps({"action": "terminate", "time": format_metadata_time(end)})
         if target := self._target():
             meta["autoscaling/target-lifecycle-state"] = target
         tree = {f"/latest/meta-data/{name}": value for name, value in meta.items()}
@@ -505,7 +509,7 @@ class Metadata:
             role_session_name=self.instance.id,
             role_arn=arn,
             policy="",
-            duration=CREDENTIAL_SECONDS,
+            duration=CREDENTIAL_LIFETIME_SECONDS,
             external_id="",
         )
         return {
@@ -515,11 +519,11 @@ class Metadata:
             "SecretAccessKey": role.secret_access_key,
             "Token": role.session_token,
             "LastUpdated": time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()),
-            "Expiration": time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() + CREDENTIAL_SECONDS)),
+            "Expiration": time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() + CREDENTIAL_LIFETIME_SECONDS)),
         }
 
 
-def first_free(network: Network, control: Callable[[str, Mapping[str, Any]], Any]) -> tuple[str, Gateway]:
+def open_gateway_in_free_range(network: Network, control: Callable[[str, Mapping[str, Any]], Any]) -> tuple[str, Gateway]:
     """Return the first address range in which no process listens, and the gateway that holds it."""
     for prefix in network.prefixes():
         try:
@@ -529,13 +533,13 @@ def first_free(network: Network, control: Callable[[str, Mapping[str, Any]], Any
     raise LabError("every address range of the lab is in use: which regions still run? (.lab/)")
 
 
-def sweep() -> None:
+def clean_up_dead_regions() -> None:
     """End the remains of killed regions: their folders, and the processes with their mark."""
-    for pid in processes.every():
-        owner = processes.variable(pid, "ZKBOOT_LAB_REGION")
-        root = processes.variable(pid, processes.MARK)
-        if owner and root.startswith(str(LAB)) and not processes.alive(int(owner)):
-            processes.send([pid], signal.SIGKILL)
-    for folder in LAB.glob("1*-*"):
-        if not processes.alive(int(folder.name.partition("-")[2])):
+    for pid in processes.all_pids():
+        owner = processes.environment_variable(pid, "ZKBOOT_LAB_REGION")
+        root = processes.environment_variable(pid, processes.MACHINE_VARIABLE)
+        if owner and root.startswith(str(LAB_DIR)) and not processes.is_alive(int(owner)):
+            processes.send_signal([pid], signal.SIGKILL)
+    for folder in LAB_DIR.glob("1*-*"):
+        if not processes.is_alive(int(folder.name.partition("-")[2])):
             shutil.rmtree(folder, ignore_errors=True)

@@ -11,8 +11,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TypeVar
 
-from tests.lab.kept import Scene
-from tests.lab.settings import small_server, zookeeper_home
+from tests.lab.failure_artifacts import ArtifactCollector
+from tests.lab.settings import small_server_settings, zookeeper_home
 from zkboot.model import ClusterIdentity, Configuration, Mode, Reconfiguration, Role, Server
 from zkboot.node_protocols import DiskApi, ServerApi
 from zkboot.settings.keys import Aws, Node, Settings, Timing, Zookeeper
@@ -21,10 +21,10 @@ from zkboot.zookeeper.disk import NodeDisk
 from zkboot.zookeeper.server import NodeServer
 
 T = TypeVar("T")
-DEADLINE = 150.0  # seconds until a condition must be true; an idle machine needs only a few
+TIMEOUT_SECONDS = 150.0  # seconds until a condition must be true; an idle machine needs only a few
 PASSWORD = "a-super-password"
 IDENTITY = ClusterIdentity("c0ffee", 1)
-_numbers = itertools.cycle(range(1, 255))  # the first servers have ended when their numbers come again
+_host_numbers = itertools.cycle(range(1, 255))  # the first servers have ended when their numbers come again
 
 
 def new_address() -> str:
@@ -32,7 +32,7 @@ def new_address() -> str:
 
     It is outside the lab's range (127.77.0.0 and up).
     """
-    return f"127.{1 + os.getpid() // 250 % 63}.{os.getpid() % 250}.{next(_numbers)}"
+    return f"127.{1 + os.getpid() // 250 % 63}.{os.getpid() % 250}.{next(_host_numbers)}"
 
 
 class Member:
@@ -86,7 +86,7 @@ class Machine(Member):
         values = {
             "tick_time": 200,
             "sync_limit": 25,  # 5 seconds, so that a busy machine does not cause an election
-            **small_server(),
+            **small_server_settings(),
         }
         node = Node(
             conf_dir=f"{root}/{number}/conf",
@@ -128,35 +128,35 @@ class Machine(Member):
         try:
             return wait_for(what, ask)
         except AssertionError as late:
-            raise AssertionError(f"{late}; {self.last_words(40)}") from None
+            raise AssertionError(f"{late}; {self.log_excerpt(40)}") from None
 
     def log(self) -> str:
         return (self.root / "state/zookeeper.log").read_text()
 
-    def last_words(self, count: int = 5) -> str:
+    def log_excerpt(self, count: int = 5) -> str:
         log = self.root / "state/zookeeper.log"
         lines = log.read_text(errors="replace").splitlines() if log.exists() else []
         return "\n".join([f"the last words of server {self.number}:", *lines[-count:]])
 
 
 @contextmanager
-def machines(root: Path, count: int, **settings: object) -> Iterator[list[Machine]]:
+def open_machines(root: Path, count: int, **settings: object) -> Iterator[list[Machine]]:
     """Yield `count` machines with these settings. Servers that still run are stopped at the end."""
-    made = [Machine(root, number, **settings) for number in range(1, count + 1)]
+    members = [Machine(root, number, **settings) for number in range(1, count + 1)]
     try:
-        with Scene(root, lambda: "\n".join(machine.last_words() for machine in made)):
-            yield made
+        with ArtifactCollector(root, lambda: "\n".join(machine.log_excerpt() for machine in members)):
+            yield members
     finally:
-        for machine in made:
+        for machine in members:
             if machine.server.inspect_process().running:
                 machine.kill()
 
 
 def wait_for(what: str, ask: Callable[[], T | None]) -> T:
     """Ask again and again until the answer is true or the deadline is over, and return the answer."""
-    deadline = time.monotonic() + DEADLINE
+    deadline = time.monotonic() + TIMEOUT_SECONDS
     while True:
         if answer := ask():
             return answer
-        assert time.monotonic() < deadline, f"waited {DEADLINE:g} s in vain for {what}"
+        assert time.monotonic() < deadline, f"waited {TIMEOUT_SECONDS:g} s in vain for {what}"
         time.sleep(0.02)

@@ -6,13 +6,13 @@ from pathlib import Path
 from typing import Any
 from xml.etree import ElementTree
 
-from tests.lab.cache import CACHE
+from tests.lab.cache import CACHE_DIR
 from zkboot.settings.keys import Zookeeper
 
 POM = Path(__file__).parents[2] / "packer/zookeeper/pom.xml"
 
 # Settings that make the lab faster than production. The demo and the figures mention them.
-FASTER = {
+FAST_SETTINGS = {
     "zookeeper": {"tick_time": 300},  # milliseconds; 2000 in production
     "timing": {
         "recover_interval": 8,
@@ -30,33 +30,33 @@ WITH_TLS = {"zookeeper": {"tls": Zookeeper().tls}}
 NO_AUTO_RESTORE = {"ensemble": {"auto_restore": 0}}
 NO_STREAM = {"backup": {"stream": "off"}}
 # For a scenario that an extra election or an abandoned server start would change. Both can happen on a busy machine.
-PATIENT = {"zookeeper": {"sync_limit": 20}, "timing": {"start_limit": 120, "ask_timeout": 5}}
+LONG_TIMEOUTS = {"zookeeper": {"sync_limit": 20}, "timing": {"start_limit": 120, "ask_timeout": 5}}
 # None of them is ZooKeeper's default.
-PORTS = {"client_port": 12181, "quorum_port": 12888, "election_port": 13888}
-SMALL_JVM = ("-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:CICompilerCount=1", "-XX:-UsePerfData")
+CUSTOM_PORTS = {"client_port": 12181, "quorum_port": 12888, "election_port": 13888}
+SMALL_JVM_FLAGS = ("-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:CICompilerCount=1", "-XX:-UsePerfData")
 
 
 def zookeeper_home() -> Path:
     """Return the folder of ZooKeeper. Raises FileNotFoundError with the command to run if there is none."""
     version = ElementTree.parse(POM).findtext("{http://maven.apache.org/POM/4.0.0}version")
-    home = Path(os.environ.get("ZOOKEEPER_HOME") or CACHE / f"zookeeper-{version}")
+    home = Path(os.environ.get("ZOOKEEPER_HOME") or CACHE_DIR / f"zookeeper-{version}")
     if not any(home.glob("lib/zookeeper-[0-9]*.jar")):
         raise FileNotFoundError(f"no ZooKeeper in {home}: run `make zookeeper`, or set ZOOKEEPER_HOME")
     return home
 
 
-def small_server() -> dict[str, Any]:
+def small_server_settings() -> dict[str, Any]:
     """Return settings for a ZooKeeper server that starts quickly and needs little memory."""
     archive = zookeeper_home() / "zookeeper.jsa"
     return {
         "heap": "128m",
-        "jvm_flags": SMALL_JVM,
+        "jvm_flags": SMALL_JVM_FLAGS,
         "shared_archive": str(archive) if archive.exists() else "",
         "extra": {"admin.enableServer": False},  # the tests do not need it, and it takes a tenth of a server's start
     }
 
 
-def settings(cluster: str, aws: Mapping[str, Any], root: Path, changes: Mapping[str, Any]) -> dict[str, Any]:
+def machine_settings(cluster: str, aws: Mapping[str, Any], root: Path, changes: Mapping[str, Any]) -> dict[str, Any]:
     """Return all settings of one machine. `changes` replace the lab's own, table by table."""
     tables: dict[str, Any] = {
         "cluster": cluster,
@@ -70,14 +70,14 @@ def settings(cluster: str, aws: Mapping[str, Any], root: Path, changes: Mapping[
             "service": "process",
             "zookeeper_home": str(zookeeper_home()),
         },
-        "zookeeper": {**FASTER["zookeeper"], **small_server(), "tls": "off"},
-        "timing": dict(FASTER["timing"]),
+        "zookeeper": {**FAST_SETTINGS["zookeeper"], **small_server_settings(), "tls": "off"},
+        "timing": dict(FAST_SETTINGS["timing"]),
     }
-    return merged(tables, changes)
+    return deep_merge(tables, changes)
 
 
-def merged(tables: Mapping[str, Any], changes: Mapping[str, Any]) -> dict[str, Any]:
+def deep_merge(tables: Mapping[str, Any], changes: Mapping[str, Any]) -> dict[str, Any]:
     result = dict(tables)
     for key, value in changes.items():
-        result[key] = merged(result.get(key, {}), value) if isinstance(value, Mapping) else value
+        result[key] = deep_merge(result.get(key, {}), value) if isinstance(value, Mapping) else value
     return result

@@ -6,7 +6,7 @@ from typing import Any
 from zkboot.settings.keys import EXTRA_PROPERTIES_KEY
 
 # A wrong value for each key, and the beginning of its sentence after file, line and key.
-WRONG: Mapping[str, tuple[Any, str]] = {
+INVALID_VALUES: Mapping[str, tuple[Any, str]] = {
     "cluster": ("Orders", 'must be 1 to 40 of a-z, 0-9 and -, not "Orders"'),
     "aws.bucket": ("s3://my-zookeeper", "must be a bucket's name (3 to 63 of a-z, 0-9, - and .), not "),
     "aws.region": ("eu west 1", 'must be "" or one word, not '),
@@ -111,7 +111,7 @@ UNKNOWN_KEYS = [
 ]
 
 # overrides, says
-IMPOSSIBLE = [
+INVALID_OVERRIDES = [
     ({"node__data_dir": "/etc/zookeeper/data"}, "data_dir must not be conf_dir (/etc/zookeeper) or a folder in it"),
     ({"node__conf_dir": "/var/lib/zookeeper/data"}, "or a folder in it"),
     ({"node__conf_dir": "/var/lib/zookeeper/data/conf"}, "conf_dir must not be data_dir"),
@@ -156,7 +156,7 @@ IMPOSSIBLE = [
 ]
 
 # overrides, says
-WRONG_BACKUPS = [
+INVALID_BACKUP_OVERRIDES = [
     ({"backup__interval": "60"}, "backup.interval: must be 0 or at least 3600, not 60"),
     ({"backup__interval": "-1"}, "backup.interval: must be 0 or at least 3600, not -1"),
     ({"backup__prefix": "control/demo/"}, "backup.prefix: must be"),
@@ -177,7 +177,7 @@ WRONG_BACKUPS = [
 ]
 
 # overrides
-WITH_SECRETS = [
+OVERRIDES_WITH_SECRETS = [
     {f"{EXTRA_PROPERTIES_KEY}.ssl.keyStore.password": '"tulips\\n"'},
     {f"{EXTRA_PROPERTIES_KEY}.ssl.keyStore.password": '["tulips"]'},
     {f"{EXTRA_PROPERTIES_KEY}.ssl.keyStore.password=tulips": "1"},
@@ -193,7 +193,7 @@ WITH_SECRETS = [
 ]
 
 # value
-NOT_FOR_ZOO_CFG = ['"two\\nlines"', '"back\\\\slash"', '"Schlüssel"', '"blank "', "1.5", "[1]"]
+INVALID_ZOO_CFG_VALUES = ['"two\\nlines"', '"back\\\\slash"', '"Schlüssel"', '"blank "', "1.5", "[1]"]
 
 # name, value, says
 HARMFUL_PROPERTIES = [

@@ -14,11 +14,11 @@ from typing import Any
 
 from moto.autoscaling.models import FakeAutoScalingGroup, InstanceState
 
-NOTICE = 120.0  # seconds
+INTERRUPTION_NOTICE_SECONDS = 120.0  # seconds
 ON_DEMAND = "on-demand"
 
 
-def bought(group: FakeAutoScalingGroup, staying: Sequence[InstanceState]) -> dict[str, Any]:
+def purchase_options(group: FakeAutoScalingGroup, staying: Sequence[InstanceState]) -> dict[str, Any]:
     """Return how the group launches its next instance: the options of RunInstances for its type and its purchase."""
     policy = group.mixed_instances_policy
     if not policy:
@@ -32,6 +32,6 @@ def bought(group: FakeAutoScalingGroup, staying: Sequence[InstanceState]) -> dic
     return {"instance_type": kind or group.instance_type, "instance_market_options": {"MarketType": "spot"} if spot else None}
 
 
-def moment(seconds: float) -> str:
+def format_metadata_time(seconds: float) -> str:
     """Return a time since the epoch in the form of the instance metadata."""
     return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(seconds))

@@ -3,17 +3,17 @@
 from collections.abc import Mapping
 from typing import Any
 
-from tests.lab.errors import NotReached
+from tests.lab.errors import ConditionTimeout
+from tests.lab.event_timeline import format_timeline
 from tests.lab.group import Group
 from tests.lab.ledger import Ledger
 from tests.lab.network import Network
 from tests.lab.region import Region
-from tests.lab.story import Orders
-from tests.lab.told import told
+from tests.lab.scenario_helpers import StepFaults
 
 # EC2 lists terminated instances for an hour, and the record lists the former holders of server ids. After a hundred other
 # scenarios, each cycle would have to check all of them.
-MOST_MACHINES = 24
+MAX_MACHINES = 24
 
 
 class Stage:
@@ -38,13 +38,13 @@ class Stage:
         return region
 
     def three(self) -> Group:
-        if self._three is None or len(self._three.machines) > MOST_MACHINES:
-            self._three = self.region().group(size=3, environment=Orders(), settings=self.settings)
+        if self._three is None or len(self._three.machines) > MAX_MACHINES:
+            self._three = self.region().group(size=3, environment=StepFaults(), settings=self.settings)
         self._three.scale(3)
         try:
             self._three.wait_serving(3)
-        except NotReached as error:
-            raise NotReached(f"the ensemble is not whole, perhaps by the story before: {error}") from error
+        except ConditionTimeout as error:
+            raise ConditionTimeout(f"the ensemble is not whole, perhaps by the story before: {error}") from error
         return self._three
 
     def close(self, keep_as: str = "") -> str:
@@ -59,4 +59,4 @@ class Stage:
 
     def told(self, since: float) -> str:
         """Return the region's events and each node's log lines since this Unix time."""
-        return told(self._region, since) if self._region else ""
+        return format_timeline(self._region, since) if self._region else ""

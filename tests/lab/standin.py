@@ -18,17 +18,17 @@ def main(command: str) -> None:
     with open(os.environ["ZKBOOT_CONFIG"], "rb") as file:
         settings = tomllib.load(file)
     print(f"stand-in: {command}", flush=True)
-    if command in ("bootstrap", "recover") and not serves(settings):
+    if command in ("bootstrap", "recover") and not is_server_running(settings):
         print("starting the server", flush=True)
-        start(settings)
+        start_server(settings)
 
 
-def serves(settings: dict[str, Any]) -> bool:
-    pid = processes.pid_of(Path(settings["node"]["run_dir"]) / "zookeeper.pid")
-    return bool(pid) and processes.alive(pid)
+def is_server_running(settings: dict[str, Any]) -> bool:
+    pid = processes.read_pid_file(Path(settings["node"]["run_dir"]) / "zookeeper.pid")
+    return bool(pid) and processes.is_alive(pid)
 
 
-def start(settings: dict[str, Any]) -> None:
+def start_server(settings: dict[str, Any]) -> None:
     node, zookeeper = settings["node"], settings["zookeeper"]
     address = os.environ["ZKBOOT_LAB_ADDRESS"]
     first, network, zone, _ = address.split(".")

@@ -22,11 +22,11 @@ from zkboot.stream import segments
 from zkboot.stream.buckets import BackupBuckets
 from zkboot.zookeeper.file_formats import data_files, txnlog
 
-BACKUPS, STREAMS = "backups/test/", "streams/test/"
-LARGEST = 2 << 20
+BACKUPS_PREFIX, STREAMS_PREFIX = "backups/test/", "streams/test/"
+MAX_ENTRY_BYTES = 2 << 20
 
 
-class Bucket:
+class MemoryBucket:
     """A bucket in memory that implements the store of the backups."""
 
     def __init__(self) -> None:
@@ -64,27 +64,27 @@ class Bucket:
         return 0
 
 
-def repository(store: Any, prefix: str = BACKUPS, bucket: str = "b") -> BackupRepository:
+def make_repository(store: Any, prefix: str = BACKUPS_PREFIX, bucket: str = "b") -> BackupRepository:
     return BackupRepository(store, BackupLocation(bucket, prefix))
 
 
-def node_backups(store: Any, settings: Settings, copy: Any = None) -> NodeBackups:
+def make_node_backups(store: Any, settings: Settings, copy: Any = None) -> NodeBackups:
     return NodeBackups(BackupBuckets.from_settings(settings, store, copy), settings, lambda tell: None)
 
 
-def back_up(bucket: Bucket, data: Path, identity: ClusterIdentity = IDENTITY) -> Manifest:
+def back_up_data_dir(bucket: MemoryBucket, data: Path, identity: ClusterIdentity = IDENTITY) -> Manifest:
     """Make a verified backup of a server's data, while it may run."""
     began = time.time()
     taken = (
         name
         for second in count()
-        if f"{BACKUPS}{(name := manifests.backup_name_at(began + second))}{MANIFEST_SUFFIX}" not in bucket.objects
+        if f"{BACKUPS_PREFIX}{(name := manifests.backup_name_at(began + second))}{MANIFEST_SUFFIX}" not in bucket.objects
     )
     name, body = next(taken), bytearray()
     folder = str(data / "version-2")
-    with file_selection.open_consistent_files(file_selection.DataFolders(folder, folder, LARGEST), 0) as found:
-        written = tarball.write_tarball(found, began, LARGEST, body.extend)
-    made = Manifest(
+    with file_selection.open_consistent_files(file_selection.DataFolders(folder, folder, MAX_ENTRY_BYTES), 0) as surveyed:
+        written = tarball.write_tarball(surveyed, began, MAX_ENTRY_BYTES, body.extend)
+    manifest = Manifest(
         name=name,
         cluster="test",
         cluster_id=identity.cluster_id,
@@ -100,31 +100,31 @@ def back_up(bucket: Bucket, data: Path, identity: ClusterIdentity = IDENTITY) ->
         zookeeper="",
         **written._asdict(),
     )
-    bucket.put(f"{BACKUPS}{name}{TARBALL_SUFFIX}", bytes(body))
-    bucket.put(f"{BACKUPS}{name}{MANIFEST_SUFFIX}", manifests.serialize_manifest(made))
-    bucket.put(f"{BACKUPS}{name}{VERIFIED_SUFFIX}", b"{}")
-    return made
+    bucket.put(f"{BACKUPS_PREFIX}{name}{TARBALL_SUFFIX}", bytes(body))
+    bucket.put(f"{BACKUPS_PREFIX}{name}{MANIFEST_SUFFIX}", manifests.serialize_manifest(manifest))
+    bucket.put(f"{BACKUPS_PREFIX}{name}{VERIFIED_SUFFIX}", b"{}")
+    return manifest
 
 
-def records(data: Path, after: int = 0) -> list[data_files.LogEntry]:
+def read_log_entries(data: Path, after: int = 0) -> list[data_files.LogEntry]:
     """Return the entries of a server's transaction logs that follow the zxid `after`."""
     logs = data_files.list_data_files(str(data / "version-2"), data_files.LOG_PREFIX)
-    return [record for log in logs for record in txnlog.read_log(log.path, LARGEST) if record.zxid > after]
+    return [record for log in logs for record in txnlog.read_log(log.path, MAX_ENTRY_BYTES) if record.zxid > after]
 
 
-def ship(
-    bucket: Bucket,
-    found: list[data_files.LogEntry],
+def upload_segments(
+    bucket: MemoryBucket,
+    entries: list[data_files.LogEntry],
     after: int,
     server_id: int = 1,
     identity: ClusterIdentity = IDENTITY,
     most: int = 100,
 ) -> None:
     """Put transactions into the stream, in segments of random length, as the shipper of one server does."""
-    found = list(found)
-    while found:
-        now = found[: random.randint(1, most)]
-        del found[: len(now)]
-        key = segments.build_segment_key(STREAMS, identity, after, now[-1].zxid, server_id)
-        bucket.put(key, segments.encode_segment(data_files.encode_record(record.payload) for record in now))
-        after = now[-1].zxid
+    entries = list(entries)
+    while entries:
+        batch = entries[: random.randint(1, most)]
+        del entries[: len(batch)]
+        key = segments.build_segment_key(STREAMS_PREFIX, identity, after, batch[-1].zxid, server_id)
+        bucket.put(key, segments.encode_segment(data_files.encode_record(record.payload) for record in batch))
+        after = batch[-1].zxid

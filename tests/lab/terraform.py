@@ -15,17 +15,17 @@ from typing import Any, NamedTuple
 import hcl2
 
 from tests.lab import isolation
-from tests.lab.cache import CACHE
+from tests.lab.cache import CACHE_DIR
 
 CHECKOUT = Path(__file__).resolve().parents[2]
-MODULE = CHECKOUT / "terraform"
-OBJECTS = MODULE / "objects"
-EXAMPLES = sorted(path.parent for path in MODULE.glob("examples/*/main.tf"))
-NEEDED = ("terraform", "cloudinit")
-FOREIGN = ("AWS_", "TF_VAR_", "TF_CLI_ARGS", "TF_LOG")
-REATTACH = "TF_REATTACH_PROVIDERS"
-NO_PROVIDER = re.compile(r"Error: Failed to (query available provider packages|install provider)")
-PLAIN = hcl2.SerializationOptions(with_comments=False, explicit_blocks=False, strip_string_quotes=True)
+MODULE_DIR = CHECKOUT / "terraform"
+OBJECTS_DIR = MODULE_DIR / "objects"
+EXAMPLES = sorted(path.parent for path in MODULE_DIR.glob("examples/*/main.tf"))
+MODULE_FOLDERS = ("terraform", "cloudinit")
+USER_VARIABLE_PREFIXES = ("AWS_", "TF_VAR_", "TF_CLI_ARGS", "TF_LOG")
+REATTACH_VARIABLE = "TF_REATTACH_PROVIDERS"
+NO_PROVIDER_PATTERN = re.compile(r"Error: Failed to (query available provider packages|install provider)")
+HCL_OPTIONS = hcl2.SerializationOptions(with_comments=False, explicit_blocks=False, strip_string_quotes=True)
 
 
 class Stack(NamedTuple):
@@ -53,8 +53,8 @@ class Stack(NamedTuple):
             ) as process,
         ):
             try:
-                address = next((line.split("'")[1] for line in process.stdout or () if f"{REATTACH}=" in line), "")
-                yield self._replace(environment={**self.environment, REATTACH: address})
+                address = next((line.split("'")[1] for line in process.stdout or () if f"{REATTACH_VARIABLE}=" in line), "")
+                yield self._replace(environment={**self.environment, REATTACH_VARIABLE: address})
             finally:
                 process.kill()
 
@@ -85,66 +85,66 @@ class NoTerraform(Exception):
     """Something that the tests need is missing. The message says what."""
 
 
-def copied(root: Path, folder: str = ".") -> Stack:
+def copy_and_init_module(root: Path, folder: str = ".") -> Stack:
     """Make a copy in `root` into which Terraform may write, and initialise it in `folder`. The checkout stays unchanged."""
     if not shutil.which("terraform"):
         raise NoTerraform("NO TERRAFORM: install it to have the stack tested")
-    for name in NEEDED:
+    for name in MODULE_FOLDERS:
         shutil.copytree(CHECKOUT / name, root / name, ignore=shutil.ignore_patterns(".terraform*", "*.tfstate*", "*.tfvars"))
-    stack = Stack(root / "terraform" / folder, environment())
+    stack = Stack(root / "terraform" / folder, terraform_environment())
     done = stack.init()
-    if done.returncode != 0 and not NO_PROVIDER.search(done.stderr):
+    if done.returncode != 0 and not NO_PROVIDER_PATTERN.search(done.stderr):
         raise AssertionError(f"terraform init failed ({done.returncode}):\n{done.stderr}")
     if done.returncode != 0:
-        raise NoTerraform(f"NO AWS PROVIDER: terraform init says: {reason(done.stderr)}")
+        raise NoTerraform(f"NO AWS PROVIDER: terraform init says: {last_error_paragraph(done.stderr)}")
     return stack
 
 
-def environment() -> Mapping[str, str]:
+def terraform_environment() -> Mapping[str, str]:
     """Return an environment without the user's credentials and region.
 
     It has a cache for the provider, unless the user has set one.
     """
-    kept = {name: value for name, value in os.environ.items() if not name.startswith(FOREIGN)}
-    if not kept.keys() & {"TF_CLI_CONFIG_FILE", "TF_PLUGIN_CACHE_DIR"} and not (Path.home() / ".terraformrc").exists():
-        kept_at = CACHE / "terraform"
-        kept_at.mkdir(parents=True, exist_ok=True)
+    inherited = {name: value for name, value in os.environ.items() if not name.startswith(USER_VARIABLE_PREFIXES)}
+    if not inherited.keys() & {"TF_CLI_CONFIG_FILE", "TF_PLUGIN_CACHE_DIR"} and not (Path.home() / ".terraformrc").exists():
+        plugin_cache = CACHE_DIR / "terraform"
+        plugin_cache.mkdir(parents=True, exist_ok=True)
         # The copy has no lock file. Without one, Terraform would not use the cache.
-        kept |= {"TF_PLUGIN_CACHE_DIR": str(kept_at), "TF_PLUGIN_CACHE_MAY_BREAK_DEPENDENCY_LOCK_FILE": "1"}
+        inherited |= {"TF_PLUGIN_CACHE_DIR": str(plugin_cache), "TF_PLUGIN_CACHE_MAY_BREAK_DEPENDENCY_LOCK_FILE": "1"}
     # The provider describes 1,500 resources in each run, and garbage collection would take a quarter of its time.
-    kept |= {"GOGC": "off", "GOMEMLIMIT": "2GiB"}
+    inherited |= {"GOGC": "off", "GOMEMLIMIT": "2GiB"}
     own = {"CHECKPOINT_DISABLE": "1", "TF_IN_AUTOMATION": "1", "TF_CLI_ARGS": "-no-color", "TF_REGISTRY_DISCOVERY_RETRY": "0"}
-    return {**kept, **own}
+    return {**inherited, **own}
 
 
-def reason(error: str) -> str:
+def last_error_paragraph(error: str) -> str:
     """Return the paragraph under Terraform's last heading, in one line."""
     return " ".join(error.rpartition("Error: ")[2].split("\n\n")[1].split())
 
 
 @cache
-def read(path: Path) -> dict[str, Any]:
+def read_hcl(path: Path) -> dict[str, Any]:
     with path.open(encoding="utf-8") as file:
-        found: dict[str, Any] = hcl2.load(file, serialization_options=PLAIN)
-    return found
+        parsed: dict[str, Any] = hcl2.load(file, serialization_options=HCL_OPTIONS)
+    return parsed
 
 
-def blocks(kind: str, folder: Path = MODULE) -> Iterator[tuple[str, Mapping[str, Any]]]:
+def hcl_blocks(kind: str, folder: Path = MODULE_DIR) -> Iterator[tuple[str, Mapping[str, Any]]]:
     """Yield (name, block) for every block of a kind with one label, such as variables."""
     for path in sorted(folder.glob("*.tf")):
-        for block in read(path).get(kind, ()):
+        for block in read_hcl(path).get(kind, ()):
             yield from block.items()
 
 
-def resources(folder: Path = MODULE) -> dict[str, Mapping[str, Any]]:
+def hcl_resources(folder: Path = MODULE_DIR) -> dict[str, Mapping[str, Any]]:
     """Return the resources by address."""
-    return {f"{kind}.{name}": body for kind, named in blocks("resource", folder) for name, body in named.items()}
+    return {f"{kind}.{name}": body for kind, named in hcl_blocks("resource", folder) for name, body in named.items()}
 
 
 def local_values() -> dict[str, Any]:
     """Return every local value, as it is written."""
-    found = [block for path in sorted(MODULE.glob("*.tf")) for block in read(path).get("locals", ())]
-    return {name: value for block in found for name, value in block.items()}
+    local_blocks = [block for path in sorted(MODULE_DIR.glob("*.tf")) for block in read_hcl(path).get("locals", ())]
+    return {name: value for block in local_blocks for name, value in block.items()}
 
 
 def as_text(value: Any) -> str:

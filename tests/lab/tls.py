@@ -8,11 +8,11 @@ from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives import serialization
 
 from tests.lab.group import Group
-from tests.lab.laptop import CLUSTER, zkboot
+from tests.lab.laptop import CLUSTER, run_zkboot_cli
 from tests.lab.machines import Machine
 from tests.lab.region import Region
-from tests.lab.settings import PATIENT, merged
-from tests.lab.story import record
+from tests.lab.scenario_helpers import read_cluster_record
+from tests.lab.settings import LONG_TIMEOUTS, deep_merge
 from zkboot.tls import ca_parameters
 from zkboot.tls.authority import CertificateAuthority
 from zkboot.tls.ca_parameters import ClusterCas
@@ -23,48 +23,52 @@ CONFIRM = ("--confirm", CLUSTER)
 CLIENT_PORT, ELECTION_PORT = 2181, 3888
 
 
-def levels(zk: Group) -> list[int]:
+def tls_stages(zk: Group) -> list[int]:
     """Return the TLS stage of each living member, from the cluster record."""
     living = {machine.instance_id for machine in zk.living}
-    return [claim.get("tls", 0) for claim in record(zk)["members"].values() if claim["instance_id"] in living]
+    return [claim.get("tls", 0) for claim in read_cluster_record(zk)["members"].values() if claim["instance_id"] in living]
 
 
-def client_file(zk: Group) -> str:
+def write_client_pem(zk: Group) -> str:
     """Write the clients' certificate file, which every client has, into the region's folder."""
     path = zk.region.path / "client.pem"
-    path.write_text(parameter(zk, f"/zkboot/{zk.plan.cluster}/client"))
+    path.write_text(read_parameter(zk, f"/zkboot/{zk.plan.cluster}/client"))
     return str(path)
 
 
-def with_certificates(region: Region, tls: str = "required") -> Group:
+def create_tls_ensemble(region: Region, tls: str = "required") -> Group:
     """Create a serving ensemble whose clients show their certificate."""
-    zk = region.group(3, settings=merged(PATIENT, {"zookeeper": {"tls": tls}}))
+    zk = region.group(3, settings=deep_merge(LONG_TIMEOUTS, {"zookeeper": {"tls": tls}}))
     region.wait_until(lambda: [machine for machine in zk.living if machine.answer()], "a server answers")
-    file = client_file(zk)
+    file = write_client_pem(zk)
     zk.client_options = {"use_ssl": True, "ca": file, "certfile": file, "keyfile": file}
     zk.wait_serving(3)
     return zk
 
 
-def has_switched(zk: Group, wish: str) -> bool:
-    return levels(zk) == [STAGE_BY_TLS_SETTING[wish]] * 3 and "restart" not in record(zk) and all(zk.modes().values())
+def has_switched(zk: Group, tls_setting: str) -> bool:
+    return (
+        tls_stages(zk) == [STAGE_BY_TLS_SETTING[tls_setting]] * 3
+        and "restart" not in read_cluster_record(zk)
+        and all(zk.modes().values())
+    )
 
 
-def password(zk: Group) -> str:
+def read_super_password(zk: Group) -> str:
     """Return the super user's password."""
-    return parameter(zk, f"/zkboot/{zk.plan.cluster}/super")
+    return read_parameter(zk, f"/zkboot/{zk.plan.cluster}/super")
 
 
-def authorities(zk: Group) -> ClusterCas:
+def read_authorities(zk: Group) -> ClusterCas:
     name = ca_parameters.build_parameter_names(zk.plan.cluster)[0]
-    return ca_parameters.parse_cas(parameter(zk, name), zk.plan.cluster, name)
+    return ca_parameters.parse_cas(read_parameter(zk, name), zk.plan.cluster, name)
 
 
-def parameter(zk: Group, name: str) -> str:
+def read_parameter(zk: Group, name: str) -> str:
     return str(zk.region.client("ssm").get_parameter(Name=name, WithDecryption=True)["Parameter"]["Value"])
 
 
-def presents(machine: Machine, signer: CertificateAuthority) -> bool:
+def presents_certificate_of(machine: Machine, signer: CertificateAuthority) -> bool:
     """Whether the running server presents the certificate on its disk to clients and members, and `signer` has issued it.
 
     A server that does not answer, for example during an election, presents no certificate.
@@ -85,8 +89,8 @@ def presents(machine: Machine, signer: CertificateAuthority) -> bool:
     return shown == {certificate.public_bytes(serialization.Encoding.DER)}
 
 
-def done(*argv: str) -> str:
-    typed = zkboot(*argv)
-    print(f"$ zkboot {' '.join(argv)}\n{typed.out}{typed.err}")
-    assert typed.code == 0, typed
-    return typed.out
+def run_zkboot_ok(*argv: str) -> str:
+    result = run_zkboot_cli(*argv)
+    print(f"$ zkboot {' '.join(argv)}\n{result.out}{result.err}")
+    assert result.code == 0, result
+    return result.out

@@ -9,7 +9,7 @@ LOG_HEADER = struct.pack(">4siq", b"ZKLG", 2, 0)
 SEAL_END = struct.pack(">i1s", 1, b"/")
 
 
-def record(zxid: int, body: bytes = b"a transaction", kind: int = 1) -> bytes:
+def pack_log_entry(zxid: int, body: bytes = b"a transaction", kind: int = 1) -> bytes:
     payload = struct.pack(">qiqqi", 7, 1, zxid, 1_700_000_000_000, kind) + body
     return struct.pack(">qi", zlib.adler32(payload), len(payload)) + payload + b"B"
 
@@ -18,56 +18,64 @@ def write_log(folder: Path, zxids: Iterable[int], padding: int = 1000) -> Path:
     numbers = list(zxids)
     path = folder / f"log.{numbers[0]:x}"
     folder.mkdir(parents=True, exist_ok=True)
-    path.write_bytes(LOG_HEADER + b"".join(map(record, numbers)) + bytes(padding))
+    path.write_bytes(LOG_HEADER + b"".join(map(pack_log_entry, numbers)) + bytes(padding))
     return path
 
 
-def znode(path: str, data: bytes | None = b"", acls: int = -1, owner: int = 0) -> bytes:
+def pack_znode(path: str, data: bytes | None = b"", acls: int = -1, owner: int = 0) -> bytes:
     """Return a znode in the format of a snapshot. `acls` is the number of a list of ACLs in the snapshot; -1 means no list."""
     length = -1 if data is None else len(data)
     stat = struct.pack(">qqqqiiiqq", 1, 1, 1_700_000_000_000, 1_700_000_000_000, 0, 0, 0, owner, 1)
-    return text(path) + struct.pack(">i", length) + (data or b"") + struct.pack(">q", acls) + stat
+    return pack_string(path) + struct.pack(">i", length) + (data or b"") + struct.pack(">q", acls) + stat
 
 
-def text(value: str) -> bytes:
+def pack_string(value: str) -> bytes:
     return struct.pack(">i", len(value.encode())) + value.encode()
 
 
-def tree(*znodes: bytes) -> bytes:
+def pack_tree(*znodes: bytes) -> bytes:
     """Return a tree with one session, one list of ACLs (number 1: everybody may read) and these znodes."""
-    acls = struct.pack(">iqii", 1, 1, 1, 1) + text("world") + text("anyone")
-    return struct.pack(">iqi", 1, 7, 4000) + acls + b"".join(znodes) + text("/")
+    acls = struct.pack(">iqii", 1, 1, 1, 1) + pack_string("world") + pack_string("anyone")
+    return struct.pack(">iqi", 1, 7, 4000) + acls + b"".join(znodes) + pack_string("/")
 
 
-def own(data: bytes) -> list[bytes]:
+def default_znodes(data: bytes) -> list[bytes]:
     """Return the znodes of every server's tree, and one more."""
-    return [znode(""), znode("/zookeeper"), znode("/zookeeper/config", acls=1), znode("/zookeeper/quota"), znode("/made", data)]
+    return [
+        pack_znode(""),
+        pack_znode("/zookeeper"),
+        pack_znode("/zookeeper/config", acls=1),
+        pack_znode("/zookeeper/quota"),
+        pack_znode("/made", data),
+    ]
 
 
-LARGE_TREE = 15  # znodes
+LARGE_TREE_ZNODES = 15  # znodes
 
 
 def large_tree() -> bytes:
     """Return a tree whose snapshot is so large that zkboot verifies it only once."""
-    return tree(*own(b""), *(znode(f"/made/{number}", bytes(500_000)) for number in range(LARGE_TREE - 5)))
+    return pack_tree(
+        *default_znodes(b""), *(pack_znode(f"/made/{number}", bytes(500_000)) for number in range(LARGE_TREE_ZNODES - 5))
+    )
 
 
 def write_snapshot(
     folder: Path, zxid: int, fuzzy_end: int | None = None, data: bytes = b"data", version: str = "3.9", content: bytes = b""
 ) -> Path:
     """Write a snapshot as 3.9 does. 3.6 writes no last zxid, and 3.4 also no digest. `content` replaces the tree with `data`."""
-    body = sealed(struct.pack(">4siq", b"ZKSN", 2, -1) + (content or tree(*own(data))))
+    body = append_checksum(struct.pack(">4siq", b"ZKSN", 2, -1) + (content or pack_tree(*default_znodes(data))))
     if version != "3.4":
-        body = sealed(body + struct.pack(">qiq", fuzzy_end or zxid, 2, 99))
+        body = append_checksum(body + struct.pack(">qiq", fuzzy_end or zxid, 2, 99))
     if version == "3.9":
-        body = sealed(body + struct.pack(">q", zxid))
+        body = append_checksum(body + struct.pack(">q", zxid))
     folder.mkdir(parents=True, exist_ok=True)
     path = folder / f"snapshot.{zxid:x}"
     path.write_bytes(body)
     return path
 
 
-def sealed(body: bytes) -> bytes:
+def append_checksum(body: bytes) -> bytes:
     return body + struct.pack(">q", zlib.adler32(body)) + SEAL_END
 
 
@@ -76,12 +84,12 @@ def write_epochs(folder: Path, current: int, accepted: int) -> None:
     (folder / "acceptedEpoch").write_text(f"{accepted}\n")
 
 
-WHOLE = own(b"data")
+VALID_ZNODES = default_znodes(b"data")
 
 
-UNLOADABLE = {
-    "the znode /a/b without its parent": tree(*WHOLE, znode("/a/b")),
-    "the znode /zookeeper/x/y without its parent": tree(*WHOLE[:4], znode("/zookeeper/x/y"), WHOLE[4]),
-    r"the length \d+ is wrong": tree(*WHOLE)[:-50],
-    "neither a znode nor the end of the tree": tree(*WHOLE)[:-5] + text(""),
+UNLOADABLE_TREES = {
+    "the znode /a/b without its parent": pack_tree(*VALID_ZNODES, pack_znode("/a/b")),
+    "the znode /zookeeper/x/y without its parent": pack_tree(*VALID_ZNODES[:4], pack_znode("/zookeeper/x/y"), VALID_ZNODES[4]),
+    r"the length \d+ is wrong": pack_tree(*VALID_ZNODES)[:-50],
+    "neither a znode nor the end of the tree": pack_tree(*VALID_ZNODES)[:-5] + pack_string(""),
 }

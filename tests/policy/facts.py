@@ -7,7 +7,7 @@ mistake.
 from functools import cached_property
 from itertools import combinations
 
-from tests.lab.patching import unlock
+from tests.lab.patching import make_properties_lock_free
 from zkboot.model import (
     CanaryComparison,
     Claim,
@@ -699,5 +699,5 @@ def tolerance(serving: int, voters: int) -> int:
     return serving - (voters // 2 + 1)
 
 
-unlock(Facts)
-unlock(ClusterView)
+make_properties_lock_free(Facts)
+make_properties_lock_free(ClusterView)

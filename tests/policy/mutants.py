@@ -17,7 +17,7 @@ from random import Random
 from typing import Any, NamedTuple
 from unittest.mock import patch
 
-from tests.lab.patching import everywhere
+from tests.lab.patching import patches_in_package
 from tests.policy.facts import Facts
 from tests.policy.invariants import breaks, by_action
 from tests.policy.proof import INVARIANTS, TOTAL
@@ -115,7 +115,7 @@ def word(sentence: str, name: str, bent: Callable[..., Any]) -> Mutant:
 
 def helper(sentence: str, name: str, bent: Callable[..., Any]) -> Mutant:
     """Replace a function of `zkboot.policy`."""
-    return Mutant(sentence, patches=tuple(everywhere(policy, name, bent)))
+    return Mutant(sentence, patches=tuple(patches_in_package(policy, name, bent)))
 
 
 def row_is(sentence: str, number: int, when: Callable[[ClusterView], bool]) -> Mutant:

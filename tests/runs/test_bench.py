@@ -37,7 +37,7 @@ def test_an_interrupt_keeps_the_figures_and_leaves_nothing_running() -> None:
     found = json.loads(out)
     assert {"processor", "java", "zookeeper", "faster than production"} <= found["machine"].keys()
     assert [figure["median"] > 0 for figure in found["figures"]] == [True] * 3
-    assert not [pid for pid in started if processes.alive(pid)]
+    assert not [pid for pid in started if processes.is_alive(pid)]
 
 
 @pytest.mark.long

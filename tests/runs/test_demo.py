@@ -74,7 +74,9 @@ class Demo:
         """Return the living processes that carry the demo's mark."""
         owner = str(self.process.pid)
         return {
-            pid for pid in processes.every() if processes.variable(pid, "ZKBOOT_LAB_REGION") == owner and processes.alive(pid)
+            pid
+            for pid in processes.all_pids()
+            if processes.environment_variable(pid, "ZKBOOT_LAB_REGION") == owner and processes.is_alive(pid)
         }
 
 
@@ -97,7 +99,7 @@ def demo(home: Path) -> Iterator[Demo]:
 
 
 def servers_of(region: Path) -> set[int]:
-    return {pid for file in region.glob("i-*/run/zkboot/zookeeper.pid") if (pid := processes.pid_of(file))}
+    return {pid for file in region.glob("i-*/run/zkboot/zookeeper.pid") if (pid := processes.read_pid_file(file))}
 
 
 def row(text: str, event: str) -> list[str]:

@@ -2,7 +2,7 @@
 
 from tests.lab.group import Group
 from tests.lab.machines import Machine
-from tests.lab.story import LONG
+from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS
 
 CONFIRM = ("--confirm", "zk")
 
@@ -12,7 +12,7 @@ def stop_server(zk: Group, machine: Machine) -> None:
     zk.wait_until(lambda: not machine.server_pid, "its server is stopped")
 
 
-def adopt(zk: Group, machine: Machine) -> None:
+def adopt_machine(zk: Group, machine: Machine) -> None:
     other = next(m for m in zk.living if m is not machine)
-    done = machine.zkboot("adopt", "--through", other.address, *CONFIRM, timeout=LONG)
+    done = machine.zkboot("adopt", "--through", other.address, *CONFIRM, timeout=LONG_TIMEOUT_SECONDS)
     assert done.returncode == 0, done.stdout

@@ -18,8 +18,8 @@ from tests.lab.group import Group
 from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET
 from tests.lab.machines import Machine
 from tests.lab.region import REGION, Region
-from tests.lab.story import LONG, every_write_kept, have_it_look, serves_again
-from tests.lab.tls import authorities, client_file, parameter, presents, with_certificates
+from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, assert_no_write_lost, force_full_check, wait_serving_after_restart
+from tests.lab.tls import create_tls_ensemble, presents_certificate_of, read_authorities, read_parameter, write_client_pem
 from zkboot.tls import ca_parameters
 from zkboot.tls.authority import CertificateAuthority
 from zkboot.tls.ca_parameters import MEMBER_CA_PURPOSE, ClusterCas
@@ -28,29 +28,29 @@ from zkboot.tls.ca_parameters import MEMBER_CA_PURPOSE, ClusterCas
 @pytest.mark.slow
 def test_authorities_are_replaced_under_a_writing_client(region: Region) -> None:
     """Each client has its former file for 30 days, and its former certificate is accepted for 60 days."""
-    zk = with_certificates(region, "on")
+    zk = create_tls_ensemble(region, "on")
     new = zk.client_options["certfile"]
     old = new.replace("client", "former")
     shutil.copy(new, old)
     servers = {machine.instance_id: machine.server_pid for machine in zk.living}
-    with every_write_kept(zk):
+    with assert_no_write_lost(zk):
         assert "run this again after" in renew(region)
         everybody(
             zk,
-            lambda m: trusts(m) == 2 and presents(m, authorities(zk).filter_by_purpose(MEMBER_CA_PURPOSE)[0]),
+            lambda m: trusts(m) == 2 and presents_certificate_of(m, read_authorities(zk).filter_by_purpose(MEMBER_CA_PURPOSE)[0]),
             "both are trusted",
         )
         assert "not all members know the new CAs yet" in renew(region)
 
         time_passes(zk, hours=3)
         assert "there is a new file for clients" in renew(region)
-        client_file(zk)
+        write_client_pem(zk)
         assert gets_in(zk, shows=old, trusts=old) and gets_in(zk, shows=new, trusts=new)
 
         time_passes(zk, hours=30 * 24)
         everybody(
             zk,
-            lambda m: presents(m, authorities(zk).filter_by_purpose(MEMBER_CA_PURPOSE)[1]),
+            lambda m: presents_certificate_of(m, read_authorities(zk).filter_by_purpose(MEMBER_CA_PURPOSE)[1]),
             "the members show certificates of the new one",
         )
         assert gets_in(zk, shows=old, trusts=new) and not gets_in(zk, shows=old, trusts=old)
@@ -62,7 +62,7 @@ def test_authorities_are_replaced_under_a_writing_client(region: Region) -> None
 
         follower = zk.followers()[0]
         follower.kill_server()
-        serves_again(zk, follower, servers[follower.instance_id])
+        wait_serving_after_restart(zk, follower, servers[follower.instance_id])
         zk.wait_serving(3)
     assert not region.gateway.refused
 
@@ -75,19 +75,24 @@ def test_a_leader_is_lost_while_only_one_member_knows_the_new_authorities(region
     """
     zk = region.group(3, settings={"zookeeper": {"tls": "on"}})
     zk.wait_serving(3)
-    with every_write_kept(zk):
+    with assert_no_write_lost(zk):
         for name in ca_parameters.build_parameter_names(zk.plan.cluster):
             region.client("ssm").delete_parameter(Name=name)
         assert "CAs are new" in renew(region)
         first = zk.followers()[0]
-        have_it_look(first)
+        force_full_check(first)
         first.zkboot("recover")
         zk.wait_until(
-            lambda: presents(first, authorities(zk).filter_by_purpose(MEMBER_CA_PURPOSE)[0]), "one member has a new certificate"
+            lambda: presents_certificate_of(first, read_authorities(zk).filter_by_purpose(MEMBER_CA_PURPOSE)[0]),
+            "one member has a new certificate",
         )
         region.lose(zk.leader())
-        zk.wait_serving(3, LONG)
-    everybody(zk, lambda m: presents(m, authorities(zk).filter_by_purpose(MEMBER_CA_PURPOSE)[0]), "all have new certificates")
+        zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
+    everybody(
+        zk,
+        lambda m: presents_certificate_of(m, read_authorities(zk).filter_by_purpose(MEMBER_CA_PURPOSE)[0]),
+        "all have new certificates",
+    )
 
 
 def renew(region: Region) -> str:
@@ -95,13 +100,15 @@ def renew(region: Region) -> str:
     kept = {name: value for name, value in os.environ.items() if not name.startswith(("AWS_", "ZKBOOT_"))}
     credentials = {"AWS_ACCESS_KEY_ID": ADMIN_KEY, "AWS_SECRET_ACCESS_KEY": ADMIN_SECRET, "AWS_ENDPOINT_URL": region.endpoint}
     command = [sys.executable, "-m", "zkboot", "authority", "renew", "--cluster", "zk", "--region", REGION]
-    return subprocess.run(command, env=kept | credentials, capture_output=True, text=True, check=True, timeout=LONG).stdout
+    return subprocess.run(
+        command, env=kept | credentials, capture_output=True, text=True, check=True, timeout=LONG_TIMEOUT_SECONDS
+    ).stdout
 
 
 def time_passes(zk: Group, hours: float) -> None:
     """Make the authorities older by so many hours, with the same keys. The clock of the servers cannot be changed."""
     at, client_at = ca_parameters.build_parameter_names(zk.plan.cluster)
-    client, known = parameter(zk, client_at), authorities(zk).cas
+    client, known = read_parameter(zk, client_at), read_authorities(zk).cas
     aged = tuple(older(one, hours) for one in known)
     for before, after in zip(known, aged, strict=True):
         client = client.replace(before.certificate_pem, after.certificate_pem)
@@ -125,11 +132,11 @@ def everybody(zk: Group, condition: Callable[[Machine], bool], what: str) -> Non
     def true() -> bool:
         missing = [machine for machine in zk.living if not condition(machine)]
         for machine in missing:
-            have_it_look(machine)
+            force_full_check(machine)
             machine.zkboot("recover")
         return not missing
 
-    zk.wait_until(true, what, LONG)
+    zk.wait_until(true, what, LONG_TIMEOUT_SECONDS)
 
 
 def trusts(machine: Machine) -> int:

@@ -12,9 +12,18 @@ import pytest
 from tests.lab.faults import Fault
 from tests.lab.group import Group
 from tests.lab.region import Region
-from tests.lab.settings import PORTS
-from tests.lab.story import LONG, created_once, every_write_kept, hear, launched, record, says, serves_again
-from tests.lab.survivors import ensemble_of, written
+from tests.lab.scenario_helpers import (
+    LONG_TIMEOUT_SECONDS,
+    assert_generation_created,
+    assert_no_write_lost,
+    expect_log_line,
+    read_cluster_record,
+    wait_for_log_line,
+    wait_serving_after_restart,
+    watch_launches,
+)
+from tests.lab.settings import CUSTOM_PORTS
+from tests.lab.survivors import create_reported_ensemble, list_ledger_znodes
 
 CREATION = (
     "autoscaling:CompleteLifecycleAction",
@@ -53,10 +62,10 @@ def test_a_call_fails_while_an_ensemble_is_made(region: Region, call: str, how: 
         zk = region.group(2)
         region.wait_until(lambda: broken.met >= 6, f"{call} was {how} again and again")
         assert not any(region.lifecycle(machine) == "InService" for machine in zk.living)
-        assert record(zk).get("generation", 1) == 1
-    with every_write_kept(zk):
+        assert read_cluster_record(zk).get("generation", 1) == 1
+    with assert_no_write_lost(zk):
         zk.wait_serving(2)
-    created_once(zk)
+    assert_generation_created(zk)
     seen = {name for machine in zk.living for name in region.calls(machine)}
     assert seen <= {*CREATION, *WAITING}, "a machine makes a call that no story refuses"
 
@@ -67,10 +76,10 @@ def test_the_secret_is_denied_while_a_server_starts(zk: Group) -> None:
     follower = zk.followers()[0]
     killed = follower.server_pid
     kept = r"started with its data; the server keeps its former super digest, because ssm:GetParameter .*the instance role needs"
-    with every_write_kept(zk):
-        with zk.region.deny("ssm:GetParameter", follower), says(zk.region, kept, follower):
+    with assert_no_write_lost(zk):
+        with zk.region.deny("ssm:GetParameter", follower), expect_log_line(zk.region, kept, follower):
             follower.kill_server()
-            serves_again(zk, follower, killed)
+            wait_serving_after_restart(zk, follower, killed)
         zk.wait_serving(3)
 
 
@@ -79,18 +88,18 @@ def test_the_secret_is_gone_and_a_person_puts_another(zk: Group) -> None:
     """All members go on serving. A new node can join only after every server was restarted with the new secret."""
     ssm, members = zk.region.client("ssm"), zk.living
     (name,) = [parameter["Name"] for parameter in ssm.describe_parameters()["Parameters"] if "super" in parameter["Name"]]
-    with every_write_kept(zk) as ledger:
+    with assert_no_write_lost(zk) as ledger:
         ssm.delete_parameter(Name=name)
-        more = launched(zk)
+        more = watch_launches(zk)
         zk.scale(4)
         (new,) = zk.wait_until(more, "a fourth is launched")
-        hear(new, rf"the parameter {name} is missing in SSM, .* Create it again", zk.region)
+        wait_for_log_line(new, rf"the parameter {name} is missing in SSM, .* Create it again", zk.region)
         ledger.wait_writing()
         ssm.put_parameter(Name=name, Value="another", Type="SecureString")
         for machine in members:
             before = machine.server_pid
             machine.kill_server()
-            serves_again(zk, machine, before)
+            wait_serving_after_restart(zk, machine, before)
             ledger.wait_writing()
         zk.wait_serving(4)
 
@@ -98,9 +107,9 @@ def test_the_secret_is_gone_and_a_person_puts_another(zk: Group) -> None:
 @pytest.mark.slow
 def test_a_zone_is_lost_and_a_successor_is_let_in(region: Region) -> None:
     """EC2 then refuses to describe a group with an instance in the zone. It describes only single instances in other zones."""
-    zk = ensemble_of(region, 3, settings={"zookeeper": PORTS})
-    with every_write_kept(zk) as ledger:
-        new = launched(zk)
+    zk = create_reported_ensemble(region, 3, settings={"zookeeper": CUSTOM_PORTS})
+    with assert_no_write_lost(zk) as ledger:
+        new = watch_launches(zk)
         with region.lose_zone("c") as disrupted:
             (successor,) = zk.wait_until(new, "a successor is launched in another zone")
             zk.wait_until(lambda: region.lifecycle(successor) == "InService", "it is let in")
@@ -113,24 +122,24 @@ def test_a_zone_is_lost_and_a_successor_is_let_in(region: Region) -> None:
 @pytest.mark.long
 def test_the_last_member_is_backed_up_before_aws_terminates_it(region: Region) -> None:
     """No replacement is launched, and AWS waits for an instance for at most 100 heartbeat timeouts."""
-    zk = ensemble_of(region, 1)
-    with every_write_kept(zk):
+    zk = create_reported_ensemble(region, 1)
+    with assert_no_write_lost(zk):
         pass
-    held, (last,) = written(zk), zk.living
+    held, (last,) = list_ledger_znodes(zk), zk.living
     ends = r"; AWS terminates this instance, and its data with it, at \d{4}-\d\d-\d\d \d\d:\d\d UTC at the latest"
     region.no_capacity("a", "b", "c")
     region.take(last)
-    hear(last, f"stays until the ensemble can do without it{ends}", region)
+    wait_for_log_line(last, f"stays until the ensemble can do without it{ends}", region)
     assert re.search(ends, last.zkboot("plan").stdout)
 
-    region.autoscaling.let_pass(last.instance_id, 8 * 3600)
-    made, made_again = (last.zkboot("backup", "--scheduled", timeout=LONG).stdout for _ in range(2))
+    region.autoscaling.advance_hook_clock(last.instance_id, 8 * 3600)
+    made, made_again = (last.zkboot("backup", "--scheduled", timeout=LONG_TIMEOUT_SECONDS).stdout for _ in range(2))
     assert "verified" in made, made
     assert re.search("no backup is due: the next one in (39|40) min", made_again), made_again
 
-    region.autoscaling.let_pass(last.instance_id, 3600)
+    region.autoscaling.advance_hook_clock(last.instance_id, 3600)
     zk.wait_until(lambda: region.ec2_state(last) == "terminated", "AWS has terminated it")
     region.no_capacity()
-    zk.wait_serving(1, LONG)
-    created_once(zk, 2)
-    assert held <= written(zk)
+    zk.wait_serving(1, LONG_TIMEOUT_SECONDS)
+    assert_generation_created(zk, 2)
+    assert held <= list_ledger_znodes(zk)

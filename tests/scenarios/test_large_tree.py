@@ -4,8 +4,8 @@ import pytest
 
 from tests.lab import ensemble
 from tests.lab.region import Region
-from tests.lab.settings import PATIENT, merged
-from tests.lab.story import newest
+from tests.lab.scenario_helpers import newest_machine
+from tests.lab.settings import LONG_TIMEOUTS, deep_merge
 from zkboot.settings.sizing import MIB
 from zkboot.zookeeper.file_formats import data_files
 
@@ -15,7 +15,7 @@ LARGE = bytes(MIB // 2)
 @pytest.mark.long
 def test_a_new_member_of_a_large_tree(region: Region) -> None:
     zk = region.group(
-        1, settings=merged(PATIENT, {"zookeeper": {"heap": "1g", "sync_limit": 100, "max_session_timeout": 90_000}})
+        1, settings=deep_merge(LONG_TIMEOUTS, {"zookeeper": {"heap": "1g", "sync_limit": 100, "max_session_timeout": 90_000}})
     )
     zk.wait_serving(1)
     with ensemble.client(zk.leader().address, 90) as client:
@@ -26,7 +26,7 @@ def test_a_new_member_of_a_large_tree(region: Region) -> None:
             batch.commit()
     zk.scale(2)
     zk.wait_serving(2)
-    joined = newest(zk)
+    joined = newest_machine(zk)
     assert "snapCount=200000\n" in (joined.root / "etc/zookeeper/zoo.cfg").read_text()
     folder = joined.root / "vol/data/version-2"
     copied = data_files.list_data_files(str(folder), data_files.SNAPSHOT_PREFIX)

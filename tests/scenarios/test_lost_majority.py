@@ -6,91 +6,101 @@ machines with less data, one by one, while writes are acknowledged.
 
 import pytest
 
-from tests.lab import stories
+from tests.lab import shared_scenarios
 from tests.lab.group import Group
 from tests.lab.machines import Machine
 from tests.lab.region import Region
-from tests.lab.story import (
-    LONG,
-    created_once,
-    every_write_kept,
-    hear,
+from tests.lab.scenario_helpers import (
+    LONG_TIMEOUT_SECONDS,
+    assert_generation_created,
+    assert_no_write_lost,
+    expect_log_line,
     hide_disk,
-    looked_again,
     nobody_serves,
-    record,
-    reports,
+    read_cluster_record,
+    read_reports,
     return_disk,
-    says,
+    wait_for_full_check,
+    wait_for_log_line,
 )
-from tests.lab.survivors import archived, end, ensemble_of, only_on, replaced
+from tests.lab.survivors import (
+    create_reported_ensemble,
+    cut_power_one_by_one,
+    quarantined_zxids,
+    terminate_without_replacement,
+    wait_for_replacements,
+)
 from tests.tools.crash.damage import damage
 
 
 def test_a_majority_is_terminated(zk: Group) -> None:
-    stories.a_majority_is_terminated(zk)
+    shared_scenarios.a_majority_is_terminated(zk)
 
 
 @pytest.mark.long
 def test_a_survivors_disk_is_damaged_beneath_its_running_server(zk: Group) -> None:
     """The damaged server can no longer lead or vote, but goes on running. The others do not wait for it."""
     lost, rotten, whole = zk.living
-    generation = record(zk)["generation"]
-    with every_write_kept(zk) as ledger:
+    generation = read_cluster_record(zk)["generation"]
+    with assert_no_write_lost(zk) as ledger:
         lost.power_cut()
         ledger.wait_writing()
         damage(rotten)
-        end(zk.region, [lost])
-        with says(zk.region, r"stopped this node's server: its disk is damaged \(\S+/log\.", rotten, deadline=LONG):
+        terminate_without_replacement(zk.region, [lost])
+        with expect_log_line(
+            zk.region, r"stopped this node's server: its disk is damaged \(\S+/log\.", rotten, deadline=LONG_TIMEOUT_SECONDS
+        ):
             whole.power_cut()
             whole.power_on()
-        replaced(zk, 3, generation + 1)
+        wait_for_replacements(zk, 3, generation + 1)
 
 
 @pytest.mark.long
 def test_a_majority_is_stopped_not_terminated(zk: Group) -> None:
     """The stopped members may come back, so nothing is changed."""
     staying, *off = zk.living
-    before, aside = record(zk), archived(staying)
-    with every_write_kept(zk):
-        with says(zk.region, r"waiting for an election: 3 of 3 voters can still vote", staying):
+    before, aside = read_cluster_record(zk), quarantined_zxids(staying)
+    with assert_no_write_lost(zk):
+        with expect_log_line(zk.region, r"waiting for an election: 3 of 3 voters can still vote", staying):
             for machine in off:
                 machine.power_cut()
-        looked_again(zk.region, staying)
-        assert record(zk) == before and archived(staying) == aside
+        wait_for_full_check(zk.region, staying)
+        assert read_cluster_record(zk) == before and quarantined_zxids(staying) == aside
         for machine in off:
             machine.power_on()
         zk.wait_serving(3)
-    assert record(zk)["generation"] == before["generation"]
+    assert read_cluster_record(zk)["generation"] == before["generation"]
 
 
 @pytest.mark.slow
 def test_all_disks_are_wiped_at_once_without_a_backup(region: Region) -> None:
-    zk = ensemble_of(region, 3)
-    machines, before = zk.living, record(zk)
+    zk = create_reported_ensemble(region, 3)
+    machines, before = zk.living, read_cluster_record(zk)
     for machine in machines:
         machine.power_cut()
         machine.wipe_disk()
     for machine in machines:
         machine.power_on()
     for machine in machines:
-        said = hear(machine, r"halted: too few voters of cluster zk remain .*`zkboot create --accept-data-loss`", region)
+        said = wait_for_log_line(
+            machine, r"halted: too few voters of cluster zk remain .*`zkboot create --accept-data-loss`", region
+        )
         assert all(f"{m.instance_id} reports an empty disk" in said for m in machines), "it says who holds what"
-    assert nobody_serves(zk) and record(zk) == before
+    assert nobody_serves(zk) and read_cluster_record(zk) == before
 
 
 @pytest.mark.long
 def test_a_leftover_proposal_names_dead_members(zk: Group) -> None:
     survivor, *gone = zk.living
-    generation = record(zk)["generation"]
-    with every_write_kept(zk) as ledger:
-        only_on(ledger, zk.region, gone)
+    generation = read_cluster_record(zk)["generation"]
+    with assert_no_write_lost(zk) as ledger:
+        cut_power_one_by_one(ledger, zk.region, gone)
         survivor.power_cut()
-        end(zk.region, gone)
+        terminate_without_replacement(zk.region, gone)
         leave_proposal(survivor, gone)
         survivor.power_on()
-        ledger.wait_writing(LONG)
-        replaced(zk, 3, generation + 1)
+        ledger.wait_writing(LONG_TIMEOUT_SECONDS)
+        wait_for_replacements(zk, 3, generation + 1)
 
 
 def leave_proposal(machine: Machine, others: list[Machine]) -> None:
@@ -106,23 +116,25 @@ def test_a_disk_promised_empty_comes_back_while_aws_is_out(zk: Group) -> None:
     """The promise on the root disk keeps the server stopped until the record's revision was raised."""
     third, *off = zk.living
     machine = off[0]
-    generation = record(zk)["generation"]
-    with every_write_kept(zk):
+    generation = read_cluster_record(zk)["generation"]
+    with assert_no_write_lost(zk):
         for one in zk.living:
             one.power_cut()
         hide_disk(machine)
         machine.power_on()
-        zk.wait_until(lambda: reports(zk)[machine.instance_id]["holds"] == "empty", "it promises to stay stopped", LONG)
+        zk.wait_until(
+            lambda: read_reports(zk)[machine.instance_id]["holds"] == "empty", "it promises to stay stopped", LONG_TIMEOUT_SECONDS
+        )
         machine.power_cut()
         return_disk(machine)
         with zk.region.aws_outage(machine):
-            with says(zk.region, r"waiting: ", machine):
+            with expect_log_line(zk.region, r"waiting: ", machine):
                 machine.power_on()
             assert not machine.server_pid
-            with says(zk.region, r"waiting: ", machine):
+            with expect_log_line(zk.region, r"waiting: ", machine):
                 pass
             assert not machine.server_pid
         third.power_on()
         off[1].power_on()
-        zk.wait_serving(3, LONG)
-    created_once(zk, generation)
+        zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
+    assert_generation_created(zk, generation)

@@ -13,11 +13,11 @@ import pytest
 from kazoo.client import KazooClient
 from kazoo.protocol.states import KazooState
 
+from tests.lab.alarm_watcher import AlarmWatcher, MetricsReceiver
 from tests.lab.group import Group
 from tests.lab.region import Region
+from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, assert_no_write_lost, replace_all_machines
 from tests.lab.settings import zookeeper_home
-from tests.lab.story import LONG, every_write_kept, replace_all
-from tests.lab.watched import Lines, Watched
 from tests.tools.apps.lab import NAME, hosted, records
 
 CHANGE = "route53:ChangeResourceRecordSets"
@@ -43,9 +43,9 @@ def zone(region: Region, monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
 
 
 @pytest.fixture
-def watched(region: Region) -> Iterator[Watched]:
-    with tempfile.TemporaryDirectory() as folder, closing(Lines(Path(folder) / "journal")) as lines:
-        yield Watched(region, lines)
+def watched(region: Region) -> Iterator[AlarmWatcher]:
+    with tempfile.TemporaryDirectory() as folder, closing(MetricsReceiver(Path(folder) / "journal")) as lines:
+        yield AlarmWatcher(region, lines)
 
 
 @contextmanager
@@ -113,8 +113,8 @@ def test_clients_that_know_one_name_outlive_the_replacement_of_all_members(regio
         before = {machine.address for machine in zk.living}
         with java_client(region, zone, tmp_path) as shell:
             ask(shell, "create -e /java", "Created /java")
-            with every_write_kept(zk):
-                replace_all(zk, settings)
+            with assert_no_write_lost(zk):
+                replace_all_machines(zk, settings)
             assert not before & {machine.address for machine in zk.living}
             ask(shell, "stat /java", "ephemeralOwner = 0x")
         zk.wait_until(lambda: lead_to_the_members(names(region, zone), zk), "the names lead to the new members")
@@ -131,7 +131,7 @@ def test_clients_that_know_one_name_outlive_the_replacement_of_all_members(regio
 
 @pytest.mark.long
 def test_a_member_serves_on_and_an_alarm_fires_while_the_records_cannot_be_written(
-    region: Region, zone: str, watched: Watched
+    region: Region, zone: str, watched: AlarmWatcher
 ) -> None:
     zk = watched.group(3, {"dns": {"zone_id": zone, "name": NAME}})
     zk.wait_serving(3)
@@ -140,11 +140,11 @@ def test_a_member_serves_on_and_an_alarm_fires_while_the_records_cannot_be_writt
     taken = zk.followers()[0]
     with region.deny(CHANGE):
         region.take(taken)
-        zk.wait_until(lambda: len(zk.members()) == 4, "its successor is a member", LONG)
+        zk.wait_until(lambda: len(zk.members()) == 4, "its successor is a member", LONG_TIMEOUT_SECONDS)
         watched.wait_alarm("dns-failed")
         assert "WARNING: the DNS records cannot be updated" in zk.leader().zkboot("status").stdout
         assert "stays until the DNS records no longer lead to it" in taken.zkboot("plan").stdout
         assert taken.answer() and taken.address in names(region, zone)[NAME]
-    zk.wait_serving(3, LONG)
+    zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
     zk.wait_until(lambda: lead_to_the_members(names(region, zone), zk), "the names lead to the new members")
     watched.wait_alarm("dns-failed", fires=False)

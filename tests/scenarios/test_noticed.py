@@ -3,18 +3,18 @@
 import pytest
 
 from tests.lab.region import Region
-from tests.lab.story import LONG
-from tests.lab.survivors import end, ensemble_of, replaced
+from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS
+from tests.lab.survivors import create_reported_ensemble, terminate_without_replacement, wait_for_replacements
 
 RARELY = {"timing": {"recover_interval": 3600}}
 
 
 @pytest.mark.slow
 def test_a_lost_majority_and_a_command_on_another_member(region: Region) -> None:
-    zk = ensemble_of(region, 3, settings=RARELY)
+    zk = create_reported_ensemble(region, 3, settings=RARELY)
     _, *gone = zk.living
-    end(region, gone)
-    replaced(zk, 3, 2)
-    done = zk.followers()[0].zkboot("reseed", "--replace-live", "--confirm", zk.plan.cluster, timeout=LONG)
+    terminate_without_replacement(region, gone)
+    wait_for_replacements(zk, 3, 2)
+    done = zk.followers()[0].zkboot("reseed", "--replace-live", "--confirm", zk.plan.cluster, timeout=LONG_TIMEOUT_SECONDS)
     assert done.returncode == 0, done.stdout
-    replaced(zk, 3, 3)
+    wait_for_replacements(zk, 3, 3)

@@ -9,27 +9,27 @@ from tests.lab.faults import Fault
 from tests.lab.group import Group
 from tests.lab.machines import Machine
 from tests.lab.region import Region
-from tests.lab.settings import PATIENT
-from tests.lab.story import (
-    LONG,
-    created_once,
+from tests.lab.scenario_helpers import (
+    LONG_TIMEOUT_SECONDS,
+    assert_generation_created,
+    assert_no_write_lost,
+    claimed_server_id,
     delete_record,
-    every_write_kept,
-    forget_zkboot,
-    have_it_look,
-    hear,
-    holder,
+    expect_log_line,
+    force_full_check,
     nobody_serves,
     put_record,
-    record,
-    says,
+    read_cluster_record,
+    remove_zkboot_state,
+    wait_for_log_line,
 )
-from tests.scenarios.by_hand import CONFIRM, adopt, stop_server
+from tests.lab.settings import LONG_TIMEOUTS
+from tests.scenarios.by_hand import CONFIRM, adopt_machine, stop_server
 
 
 def test_without_the_clusters_name_or_over_a_live_ensemble_nothing_is_done(zk: Group) -> None:
-    before, follower = record(zk), zk.followers()[0]
-    with every_write_kept(zk):
+    before, follower = read_cluster_record(zk), zk.followers()[0]
+    with assert_no_write_lost(zk):
         unnamed = follower.zkboot("reseed", "--replace-live")
         assert unnamed.returncode == 2 and "--confirm zk" in unnamed.stdout
         live = follower.zkboot("reseed", *CONFIRM)
@@ -38,7 +38,7 @@ def test_without_the_clusters_name_or_over_a_live_ensemble_nothing_is_done(zk: G
         assert careless.returncode == 2 and "--accept-data-loss" in careless.stdout
         none = follower.zkboot("create", "--abort")
         assert none.returncode == 1 and "no command is in progress" in none.stdout
-    assert record(zk) == before
+    assert read_cluster_record(zk) == before
 
 
 @pytest.mark.long
@@ -47,38 +47,42 @@ def test_a_member_that_read_the_record_right_before_the_command_is_woken_again(z
 
     For this member all is well, and its next turns would be quick checks only.
     """
-    generation = record(zk)["generation"]
-    late, chosen = sorted(zk.followers(), key=lambda machine: holder(zk, machine))  # the follower with the higher id leads next
+    generation = read_cluster_record(zk)["generation"]
+    late, chosen = sorted(
+        zk.followers(), key=lambda machine: claimed_server_id(zk, machine)
+    )  # the follower with the higher id leads next
     chosen.stop_at_step("before:intend:pause")
     command = chosen.start_zkboot("reseed", "--replace-live", *CONFIRM)
     zk.wait_until(lambda: chosen.stopped_at_step, "the command is typed")
-    version = ensemble.configuration(late.address)[0]
-    have_it_look(late)
+    version = ensemble.read_configuration(late.address)[0]
+    force_full_check(late)
     with zk.region.gateway.add(Fault(faults.hang, (late.instance_id,), "autoscaling:DescribeAutoScalingGroups")) as hang:
         zk.wait_until(lambda: hang.met, "a turn has read the record, and waits for the group")
         chosen.thaw_zkboot()
-        zk.wait_until(lambda: ensemble.configuration(late.address)[0] > version, "those that serve are woken")
-    said, _ = command.communicate(timeout=LONG)
+        zk.wait_until(lambda: ensemble.read_configuration(late.address)[0] > version, "those that serve are woken")
+    said, _ = command.communicate(timeout=LONG_TIMEOUT_SECONDS)
     assert command.returncode == 0, said
-    zk.wait_serving(3, LONG)
-    created_once(zk, generation + 1)
+    zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
+    assert_generation_created(zk, generation + 1)
 
 
 @pytest.mark.long
 def test_a_command_that_waits_for_a_silent_member_is_withdrawn_and_nothing_is_lost(zk: Group) -> None:
-    generation, (silent, typing, other) = record(zk)["generation"], zk.living
-    with every_write_kept(zk):
+    generation, (silent, typing, other) = read_cluster_record(zk)["generation"], zk.living
+    with assert_no_write_lost(zk):
         silent.power_cut()
         command = typing.start_zkboot("create", "--accept-data-loss", "--replace-live", *CONFIRM)
         # The silent member may have been the leader. During an election, too, no server serves for a moment.
-        zk.wait_until(lambda: record(zk)["intent"] and nobody_serves(zk), "the intent stands, and every living member stops")
-        assert record(zk)["intent"]["command"] == "create"
+        zk.wait_until(
+            lambda: read_cluster_record(zk)["intent"] and nobody_serves(zk), "the intent stands, and every living member stops"
+        )
+        assert read_cluster_record(zk)["intent"]["command"] == "create"
         aborted = other.zkboot("create", "--abort")
         assert aborted.returncode == 0 and "is canceled" in aborted.stdout
-        assert command.wait(LONG) != 0
+        assert command.wait(LONG_TIMEOUT_SECONDS) != 0
         silent.power_on()
-        zk.wait_serving(3, LONG)
-    created_once(zk, generation)
+        zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
+    assert_generation_created(zk, generation)
 
 
 @pytest.mark.long
@@ -91,15 +95,15 @@ def test_create_after_all_disks_are_lost_begins_an_empty_generation(region: Regi
     for machine in zk.living:
         machine.power_on()
     first = zk.living[0]
-    hear(first, r"halted: too few voters of cluster zk remain", region)
+    wait_for_log_line(first, r"halted: too few voters of cluster zk remain", region)
     plan = region.wait_until(lambda: halted(first.zkboot("plan", "--why")), "its plan is to halt")
     assert "row 22" in plan.stdout and "row 19 does not match" in plan.stdout
-    done = first.zkboot("create", "--accept-data-loss", *CONFIRM, timeout=LONG)
+    done = first.zkboot("create", "--accept-data-loss", *CONFIRM, timeout=LONG_TIMEOUT_SECONDS)
     assert done.returncode == 0, done.stdout
-    with every_write_kept(zk):
-        zk.wait_serving(3, LONG)
-    created_once(zk, 2)
-    assert record(zk)["zk_epoch"] >= 65_536
+    with assert_no_write_lost(zk):
+        zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
+    assert_generation_created(zk, 2)
+    assert read_cluster_record(zk)["zk_epoch"] >= 65_536
 
 
 @pytest.mark.long
@@ -109,41 +113,41 @@ def test_an_ensemble_that_others_built_is_adopted_one_member_after_the_other(reg
     They keep each member's data until an operator adopts it. At first, EC2 does not list the last instance.
     """
     kept = r"waiting: this disk holds the data that server \d had before zkboot\. .*`zkboot adopt --through \S+` here"
-    zk = region.group(3, settings=PATIENT)
+    zk = region.group(3, settings=LONG_TIMEOUTS)
     zk.wait_serving(3)
-    forget_zkboot(zk)
+    remove_zkboot_state(zk)
     first, _, last = zk.living
-    with every_write_kept(zk):
+    with assert_no_write_lost(zk):
         stop_server(zk, first)
         with region.unlisted(last, first):
-            adopt(zk, first)
-        assert last.instance_id not in [claim["instance_id"] for claim in record(zk)["members"].values()]
+            adopt_machine(zk, first)
+        assert last.instance_id not in [claim["instance_id"] for claim in read_cluster_record(zk)["members"].values()]
         for machine in zk.living[1:]:
-            hear(machine, kept, region)
+            wait_for_log_line(machine, kept, region)
             assert machine.answer(), "it serves on"
-            with says(region, kept, machine):
+            with expect_log_line(region, kept, machine):
                 stop_server(zk, machine)
-            adopt(zk, machine)
+            adopt_machine(zk, machine)
         zk.wait_serving(3)
-    created_once(zk, 1)
+    assert_generation_created(zk, 1)
     assert not [machine for machine in zk.living if list(machine.root.glob("vol/archive/*"))]
     follower = zk.followers()[0]
-    with every_write_kept(zk):
+    with assert_no_write_lost(zk):
         follower.reboot()
         zk.wait_serving(3)
 
 
 def test_a_record_does_not_follow_to_another_group_while_the_members_of_its_own_live(zk: Group) -> None:
-    before = record(zk)
+    before = read_cluster_record(zk)
     other = zk.region.group(1, name="zk-again", cluster="zk", environment=zk.plan.environment, settings=zk.plan.settings)
     (stranger,) = zk.region.wait_until(lambda: other.living, "the second group launches one")
-    hear(stranger, "halted: the record of cluster zk belongs to ", zk.region)
-    with every_write_kept(zk):
+    wait_for_log_line(stranger, "halted: the record of cluster zk belongs to ", zk.region)
+    with assert_no_write_lost(zk):
         refused = stranger.zkboot("adopt", *CONFIRM)
         assert refused.returncode == 1, refused.stdout
         assert "of group zk still run" in refused.stdout and "First set that group's desired capacity to 0" in refused.stdout
         assert all(machine.instance_id in refused.stdout for machine in zk.living)
-    assert record(zk) == before
+    assert read_cluster_record(zk) == before
     stranger.power_cut()  # otherwise it would take turns during all later stories
 
 
@@ -154,8 +158,8 @@ def test_an_ensemble_whose_own_record_is_missing_is_not_adopted(zk: Group) -> No
     A new record would name another cluster, so zkboot checks this before it writes anything.
     """
     machine, other, _ = zk.living
-    before = record(zk)
-    with every_write_kept(zk):
+    before = read_cluster_record(zk)
+    with assert_no_write_lost(zk):
         for one in zk.living:
             one.freeze_zkboot()
             one.kill_zkboot()  # a zkboot process in the middle of a turn holds the lock, even if it is frozen
@@ -171,7 +175,10 @@ def test_an_ensemble_whose_own_record_is_missing_is_not_adopted(zk: Group) -> No
         for one in zk.living:
             one.thaw_zkboot()
         zk.wait_serving(3)
-    assert record(zk)["cluster_id"] == before["cluster_id"] and record(zk)["generation"] == before["generation"]
+    assert (
+        read_cluster_record(zk)["cluster_id"] == before["cluster_id"]
+        and read_cluster_record(zk)["generation"] == before["generation"]
+    )
 
 
 def kept_of(zk: Group) -> dict[str, bytes]:

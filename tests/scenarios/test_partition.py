@@ -10,9 +10,9 @@ import pytest
 from tests.lab.errors import NotPossibleHere
 from tests.lab.group import Group
 from tests.lab.network import Namespaces
+from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, watch_launches
+from tests.lab.shared_scenarios import the_leader_is_cut_off
 from tests.lab.stage import Stage
-from tests.lab.stories import the_leader_is_cut_off
-from tests.lab.story import LONG, launched
 from tests.tools.crash.damage import damage
 
 EVERY_PROTOCOL = 3  # ETH_P_ALL: packet(7)
@@ -68,7 +68,7 @@ def test_a_leader_is_cut_off(apart: tuple[Group, list[bytes]]) -> None:
 def test_the_super_password_stays_on_each_machine(apart: tuple[Group, list[bytes]]) -> None:
     """Members join, one leaves, one joins again with a damaged disk, and an operator command wakes all members."""
     zk, packets = apart
-    new = launched(zk)
+    new = watch_launches(zk)
     zk.region.take(zk.leader())
     zk.wait_until(new, "a replacement is launched")
     zk.wait_serving(3)
@@ -78,7 +78,7 @@ def test_the_super_password_stays_on_each_machine(apart: tuple[Group, list[bytes
     damaged.power_on()
     zk.wait_until(lambda: damaged.said("the server joins again"), "it joins again")
     zk.wait_serving(3)
-    done = zk.followers()[0].zkboot("reseed", "--replace-live", "--confirm", zk.plan.cluster, timeout=LONG)
+    done = zk.followers()[0].zkboot("reseed", "--replace-live", "--confirm", zk.plan.cluster, timeout=LONG_TIMEOUT_SECONDS)
     assert done.returncode == 0, done.stdout
     parameter = zk.region.client("ssm").get_parameter(Name=f"/zkboot/{zk.plan.cluster}/super", WithDecryption=True)
     assert packets, "a follower names who asks: nothing was heard"

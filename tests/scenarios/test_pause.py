@@ -3,14 +3,14 @@
 import json
 
 from tests.lab.group import Group
-from tests.lab.story import every_write_kept
+from tests.lab.scenario_helpers import assert_no_write_lost
 
 
 def test_a_server_that_ends_during_a_pause_stays_stopped_until_the_cluster_is_resumed(zk: Group) -> None:
     leader, (follower, other) = zk.leader(), zk.followers()
     none = other.zkboot("resume")
     assert none.returncode == 1 and "is not paused" in none.stdout
-    with every_write_kept(zk):
+    with assert_no_write_lost(zk):
         begun = other.zkboot("pause", "--for", "2h")
         assert begun.returncode == 0 and "for 2 h" in begun.stdout, begun.stdout
         follower.kill_server()

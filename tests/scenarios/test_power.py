@@ -5,22 +5,22 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab import ensemble, stories
+from tests.lab import ensemble, shared_scenarios
 from tests.lab.group import Group
 from tests.lab.machines import Machine
 from tests.lab.region import BUCKET, Region
-from tests.lab.sim.members import tear_logs
-from tests.lab.story import (
-    LONG,
-    created_once,
-    every_write_kept,
-    hear,
-    looked_again,
+from tests.lab.scenario_helpers import (
+    LONG_TIMEOUT_SECONDS,
+    assert_generation_created,
+    assert_no_write_lost,
+    expect_log_line,
     nobody_serves,
-    record,
-    says,
+    read_cluster_record,
+    wait_for_full_check,
+    wait_for_log_line,
 )
-from tests.lab.survivors import archived
+from tests.lab.sim.members import tear_logs
+from tests.lab.survivors import quarantined_zxids
 from zkboot.model import Configuration
 from zkboot.zookeeper.config import dynamic_config, pending_config
 from zkboot.zookeeper.file_formats import txnlog
@@ -50,45 +50,45 @@ def test_a_torn_log_may_lack_the_end_of_an_epoch(zk: Group) -> None:
 
 
 def test_aws_is_away_while_a_member_reboots(zk: Group) -> None:
-    stories.aws_is_away_while_a_member_reboots(zk)
+    shared_scenarios.aws_is_away_while_a_member_reboots(zk)
 
 
 @pytest.mark.slow
 def test_aws_is_silent_while_all_reboot(zk: Group) -> None:
-    with every_write_kept(zk), zk.region.aws_silence():
+    with assert_no_write_lost(zk), zk.region.aws_silence():
         for machine in zk.living:
             machine.power_cut()
         for machine in zk.living:
             machine.power_on()
-        zk.wait_until(lambda: "" not in zk.modes().values(), "all serve again, without AWS", LONG)
+        zk.wait_until(lambda: "" not in zk.modes().values(), "all serve again, without AWS", LONG_TIMEOUT_SECONDS)
     zk.wait_serving(3)
 
 
 def test_a_wiped_disk_on_one_member(zk: Group) -> None:
     follower = zk.followers()[0]
     with (
-        every_write_kept(zk),
-        says(zk.region, r"in the configuration, but its disk is empty: the server joins again", follower),
+        assert_no_write_lost(zk),
+        expect_log_line(zk.region, r"in the configuration, but its disk is empty: the server joins again", follower),
     ):
         follower.power_cut()
         follower.wipe_disk()
         follower.power_on()
         zk.wait_serving(3)
-    created_once(zk, record(zk)["generation"])
+    assert_generation_created(zk, read_cluster_record(zk)["generation"])
 
 
 def test_an_unmounted_disk_waits_and_archives_nothing(zk: Group) -> None:
     follower = zk.followers()[0]
-    before = archived(follower)
-    with every_write_kept(zk):
+    before = quarantined_zxids(follower)
+    with assert_no_write_lost(zk):
         follower.power_cut()
         follower.unmount_volume()
-        with says(zk.region, r"waiting: .*is not mounted", follower):
+        with expect_log_line(zk.region, r"waiting: .*is not mounted", follower):
             follower.power_on()
         assert not follower.server_pid and not list((follower.root / "vol").rglob("version-2"))
         follower.mount_volume()
         zk.wait_serving(3)
-    assert archived(follower) == before
+    assert quarantined_zxids(follower) == before
 
 
 def take_back_growth(machine: Machine, first: Machine) -> None:
@@ -109,10 +109,10 @@ def take_back_growth(machine: Machine, first: Machine) -> None:
 @pytest.mark.slow
 def test_a_member_whose_disk_forgot_the_others_does_not_lead_alone(zk: Group) -> None:
     """This is also true while AWS is away, so that no report tells the first member of the others."""
-    generation, machines = record(zk)["generation"], zk.living
-    before = {machine.instance_id: archived(machine) for machine in machines}
+    generation, machines = read_cluster_record(zk)["generation"], zk.living
+    before = {machine.instance_id: quarantined_zxids(machine) for machine in machines}
     first, *others = machines
-    with every_write_kept(zk) as ledger, zk.region.aws_outage():
+    with assert_no_write_lost(zk) as ledger, zk.region.aws_outage():
         first.power_cut()
         ledger.wait_writing()  # from here on, each acknowledged write is on the others' disks
         for machine in others:
@@ -120,14 +120,14 @@ def test_a_member_whose_disk_forgot_the_others_does_not_lead_alone(zk: Group) ->
         take_back_growth(first, first)
         first.power_on()
         zk.wait_until(lambda: first.server_pid, "its server is started")
-        looked_again(zk.region, first)
+        wait_for_full_check(zk.region, first)
         assert nobody_serves(zk)
         for machine in others:
             machine.power_on()
-        zk.wait_until(lambda: "" not in zk.modes().values(), "all serve again, without AWS", LONG)
+        zk.wait_until(lambda: "" not in zk.modes().values(), "all serve again, without AWS", LONG_TIMEOUT_SECONDS)
     zk.wait_serving(3)
-    created_once(zk, generation)
-    assert {machine.instance_id: archived(machine) for machine in machines} == before
+    assert_generation_created(zk, generation)
+    assert {machine.instance_id: quarantined_zxids(machine) for machine in machines} == before
 
 
 @pytest.mark.long
@@ -136,8 +136,8 @@ def test_two_whose_disks_forgot_that_they_are_three_go_on_with_what_they_wrote_w
 
     By the second member's disk, the second has no vote. The third member stays away, and no report tells of it yet.
     """
-    generation, (first, second, third) = record(zk)["generation"], zk.living
-    with every_write_kept(zk) as ledger:
+    generation, (first, second, third) = read_cluster_record(zk)["generation"], zk.living
+    with assert_no_write_lost(zk) as ledger:
         first.power_cut()
         ledger.wait_writing()
         for machine in (second, third):
@@ -147,10 +147,10 @@ def test_two_whose_disks_forgot_that_they_are_three_go_on_with_what_they_wrote_w
         for machine in (first, second):
             take_back_growth(machine, first)
             machine.power_on()
-        zk.wait_until(lambda: zk.modes()[second.instance_id] == "leader", "the second leads", LONG)
+        zk.wait_until(lambda: zk.modes()[second.instance_id] == "leader", "the second leads", LONG_TIMEOUT_SECONDS)
         third.power_on()
         zk.wait_serving(3)
-    created_once(zk, generation)
+    assert_generation_created(zk, generation)
 
 
 @pytest.mark.long
@@ -172,5 +172,5 @@ def test_who_leads_alone_beside_the_others_is_brought_back(region: Region) -> No
         for machine in others:
             machine.power_on()
         zk.wait_until(lambda: list(zk.modes().values()).count("leader") == 2, "the others elect, and do not join it")
-    hear(first, r"has led by an outdated configuration for \d+ s: restarted", region)
+    wait_for_log_line(first, r"has led by an outdated configuration for \d+ s: restarted", region)
     zk.wait_serving(3)

@@ -17,16 +17,16 @@ from tests.lab.faults import Fault
 from tests.lab.group import BUCKET, Group
 from tests.lab.iam import ADMIN
 from tests.lab.region import REGION, Region
-from tests.lab.restores import CONFIRM, back_up, lose_all_disks
+from tests.lab.restores import CONFIRM, ensure_current_backup, lose_all_disks
+from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, read_cluster_record, wait_for_log_line
 from tests.lab.stage import Stage
-from tests.lab.story import LONG, hear, record
-from tests.lab.streamed import stored
-from tests.lab.vault import THERE, VAULT
-from tests.scenarios.copies import ADOPTED, COPIES, lost, with_copies
+from tests.lab.stream_checks import list_stored_segments
+from tests.lab.vault import VAULT_BUCKET, VAULT_REGION
+from tests.scenarios.copies import ADOPT_ID_FLAGS, COPY_BUCKET, create_ensemble_with_copies, terminate_all
 from zkboot.stream import segments
 
-TO_VAULT = {"copy_bucket": VAULT, "copy_region": THERE}
-IN_VAULT = f"s3://{VAULT}/backups/zk/"
+TO_VAULT = {"copy_bucket": VAULT_BUCKET, "copy_region": VAULT_REGION}
+IN_VAULT = f"s3://{VAULT_BUCKET}/backups/zk/"
 NEW_BUCKET = "zkboot-lab-new"
 NO_RECORD = "halted: cluster zk has no record"
 
@@ -34,8 +34,8 @@ NO_RECORD = "halted: cluster zk has no record"
 @pytest.fixture
 def region(stage: Stage) -> Iterator[Region]:
     stage.close()  # one process can emulate only one region at a time
-    with laptop.account() as region, pytest.MonkeyPatch.context() as patch:
-        laptop.Agents(region, patch)
+    with laptop.open_stack_region() as region, pytest.MonkeyPatch.context() as patch:
+        laptop.SsmAgents(region, patch)
         patch.setattr(laptop, "CLUSTER", "zk")
         yield region
 
@@ -46,10 +46,12 @@ def applied(
     """Launch a stack with a bucket of its own region, and with these `more` statements for its role."""
     bucket = BUCKET if aws_region == REGION else NEW_BUCKET
     if bucket == NEW_BUCKET:
-        region.client("s3", THERE).create_bucket(Bucket=bucket, CreateBucketConfiguration={"LocationConstraint": THERE})
+        region.client("s3", VAULT_REGION).create_bucket(
+            Bucket=bucket, CreateBucketConfiguration={"LocationConstraint": VAULT_REGION}
+        )
     zk = region.group(0, name=name, aws_region=aws_region, bucket=bucket, settings={"backup": backup, "zookeeper": {"tls": tls}})
-    if statements := [*more, *(vault.copying() if backup else ())]:
-        vault.grant(region, vault.role(aws_region, name), statements)
+    if statements := [*more, *(vault.copy_statements() if backup else ())]:
+        vault.grant_to_role(region, vault.node_role_arn(aws_region, name), statements)
     return launched(zk, size)
 
 
@@ -68,18 +70,18 @@ def launched(zk: Group, size: int) -> Group:
 
 def production(region: Region, size: int) -> Group:
     """Return a serving ensemble whose backup and five later znodes are in the locked bucket."""
-    vault.make(region)
-    vault.admit(region, [vault.role(REGION)])
+    vault.create_locked_bucket(region)
+    vault.put_vault_policy(region, [vault.node_role_arn(REGION)])
     zk = applied(region, size, **TO_VAULT)
-    zk.wait_serving(size, LONG)
-    back_up(zk, zk.living[0])
-    write(zk, "both", 5, VAULT)
+    zk.wait_serving(size, LONG_TIMEOUT_SECONDS)
+    ensure_current_backup(zk, zk.living[0])
+    write(zk, "both", 5, VAULT_BUCKET)
     return zk
 
 
 def typed(zk: Group | None, *argv: str, code: int = 0) -> str:
     where = ("--region", zk.plan.aws_region) if zk else ()
-    done = laptop.zkboot(*argv, *where, cluster=zk.plan.cluster if zk else "")
+    done = laptop.run_zkboot_cli(*argv, *where, cluster=zk.plan.cluster if zk else "")
     assert done.code == code, done
     print(f"$ zkboot {' '.join(argv)}\n{done.err}{done.out}")
     return done.out + done.err
@@ -89,7 +91,11 @@ def write(zk: Group, name: str, count: int, bucket: str) -> None:
     """Write znodes, and wait until this bucket has them."""
     with ensemble.client(zk.leader().address, **zk.client_options) as session:
         *_, last = (session.create(f"/{name}-{number}", b"x", include_data=True)[1].czxid for number in range(count))
-    zk.wait_until(lambda: any(segment.last_zxid >= last for segment in stored(zk, bucket)), f"{bucket} has the writes", LONG)
+    zk.wait_until(
+        lambda: any(segment.last_zxid >= last for segment in list_stored_segments(zk, bucket)),
+        f"{bucket} has the writes",
+        LONG_TIMEOUT_SECONDS,
+    )
 
 
 def names(zk: Group) -> set[str]:
@@ -103,39 +109,44 @@ def seen(zk: Group) -> dict[str, int]:
 
 
 def with_copies_as_its_bucket(region: Region, size: int, halted: str) -> Group:
-    new = launched(region.group(0, aws_region=THERE, bucket=COPIES), size)
+    new = launched(region.group(0, aws_region=VAULT_REGION, bucket=COPY_BUCKET), size)
     for machine in new.living:
-        hear(machine, halted, region, LONG)
-    assert record(new) == {}
+        wait_for_log_line(machine, halted, region, LONG_TIMEOUT_SECONDS)
+    assert read_cluster_record(new) == {}
     return new
 
 
 @pytest.mark.long
 def test_two_regions_that_share_a_bucket_never_mix_their_histories(region: Region) -> None:
     """The old region returns with one disk and halts, but an operator reseeds it. Later the new one loses all disks."""
-    old = with_copies(region)
-    back_up(old, old.living[0])
-    write(old, "both", 5, COPIES)
+    old = create_ensemble_with_copies(region)
+    ensure_current_backup(old, old.living[0])
+    write(old, "both", 5, COPY_BUCKET)
     for machine in old.living:
         machine.power_cut()
     new = with_copies_as_its_bucket(region, 1, NO_RECORD)
-    typed(new, "restore", *ADOPTED)
-    write(new, "new", 20, COPIES)
+    typed(new, "restore", *ADOPT_ID_FLAGS)
+    write(new, "new", 20, COPY_BUCKET)
     survivor, *gone = old.living
     for machine in gone:
         region.lose(machine)
     survivor.power_on()
-    hear(survivor, f"halted: too few voters .* restored in cluster {record(new)['cluster_id']}", region, LONG)
-    assert record(old)["generation"] == 1
-    done = survivor.zkboot("reseed", *CONFIRM, timeout=LONG)
+    wait_for_log_line(
+        survivor,
+        f"halted: too few voters .* restored in cluster {read_cluster_record(new)['cluster_id']}",
+        region,
+        LONG_TIMEOUT_SECONDS,
+    )
+    assert read_cluster_record(old)["generation"] == 1
+    done = survivor.zkboot("reseed", *CONFIRM, timeout=LONG_TIMEOUT_SECONDS)
     assert done.returncode == 0, done.stdout
-    old.wait_serving(3, LONG)
-    write(old, "old", 200, COPIES)
-    assert record(old)["zk_epoch"] < record(new)["zk_epoch"]
+    old.wait_serving(3, LONG_TIMEOUT_SECONDS)
+    write(old, "old", 200, COPY_BUCKET)
+    assert read_cluster_record(old)["zk_epoch"] < read_cluster_record(new)["zk_epoch"]
     for machine in old.living:
         machine.power_cut()
     lose_all_disks(new)
-    new.wait_serving(1, LONG)
+    new.wait_serving(1, LONG_TIMEOUT_SECONDS)
     assert seen(new) == {"both": 5, "new": 20, "old": 0}
 
 
@@ -144,34 +155,41 @@ def test_a_rehearsal_changes_nothing_for_production_or_for_the_real_day(region: 
     """The stack of the rehearsal is scaled to zero, and leaves its record, its last report and its parameters behind."""
     old = production(region, 1)
     new, told = moved_to_the_other_region(region)
-    ids = record(old)["cluster_id"], record(new)["cluster_id"]
+    ids = read_cluster_record(old)["cluster_id"], read_cluster_record(new)["cluster_id"]
     assert f"WARNING: this cluster is a rehearsal with the data of cluster {ids[0]}" in told
-    write(new, "new", 3, VAULT)
+    write(new, "new", 3, VAULT_BUCKET)
     new.scale(0)
-    new.wait_until(lambda: not new.living and not any(machine.on for machine in new.machines.values()), "it has gone", LONG)
-    assert not warning(old) and f"backups/zk/{ids[0]}.moved.json" not in region.objects(bucket=VAULT)
-    write(old, "old", 2, VAULT)
+    new.wait_until(
+        lambda: not new.living and not any(machine.on for machine in new.machines.values()), "it has gone", LONG_TIMEOUT_SECONDS
+    )
+    assert not warning(old) and f"backups/zk/{ids[0]}.moved.json" not in region.objects(bucket=VAULT_BUCKET)
+    write(old, "old", 2, VAULT_BUCKET)
     old.living[0].power_cut()
 
     new.scale(1)
-    hear(new.wait_until(lambda: new.living, "it is launched", LONG)[0], "halted: .* is a rehearsal", region, LONG)
+    wait_for_log_line(
+        new.wait_until(lambda: new.living, "it is launched", LONG_TIMEOUT_SECONDS)[0],
+        "halted: .* is a rehearsal",
+        region,
+        LONG_TIMEOUT_SECONDS,
+    )
     asked = typed(new, "restore", "--from", IN_VAULT, *CONFIRM, code=1)
     assert re.search(rf"`--of {ids[0]}` \(.* in {REGION}; .* or `--of {ids[1]}` \(a rehearsal", asked)
     assert "WARNING" not in typed(new, "restore", "--from", IN_VAULT, "--of", ids[0], *CONFIRM)
     assert seen(new) == {"both": 5, "new": 0, "old": 2}
-    assert [key for key in region.objects(bucket=VAULT) if "moved" in key] == [f"backups/zk/{ids[0]}.moved.json"]
+    assert [key for key in region.objects(bucket=VAULT_BUCKET) if "moved" in key] == [f"backups/zk/{ids[0]}.moved.json"]
 
 
 def moved_to_the_other_region(region: Region, *flags: str) -> tuple[Group, str]:
-    vault.admit(region, [vault.role(REGION), vault.role(THERE)], [ADMIN.arn])
-    new = applied(region, 1, THERE, **TO_VAULT)
-    hear(new.living[0], f"{NO_RECORD}, but there is .* add `--from {IN_VAULT}`", region, LONG)
+    vault.put_vault_policy(region, [vault.node_role_arn(REGION), vault.node_role_arn(VAULT_REGION)], [ADMIN.arn])
+    new = applied(region, 1, VAULT_REGION, **TO_VAULT)
+    wait_for_log_line(new.living[0], f"{NO_RECORD}, but there is .* add `--from {IN_VAULT}`", region, LONG_TIMEOUT_SECONDS)
     return new, typed(new, "restore", "--from", IN_VAULT, *flags, *CONFIRM)
 
 
 def warning(zk: Group) -> str:
     """Return what the backup timer says about a move."""
-    said = zk.living[0].zkboot("backup", "--scheduled", timeout=LONG).stdout
+    said = zk.living[0].zkboot("backup", "--scheduled", timeout=LONG_TIMEOUT_SECONDS).stdout
     return next((line for line in said.splitlines() if "WARNING: this cluster's data was restored" in line), "")
 
 
@@ -181,26 +199,26 @@ def test_the_old_region_returns_and_the_data_moves_back(region: Region) -> None:
     old.living[0].power_cut()
     new, told = moved_to_the_other_region(region)
     assert "nothing was lost" not in told and seen(new)["both"] == 5
-    write(new, "new", 3, VAULT)
+    write(new, "new", 3, VAULT_BUCKET)
     old.living[0].power_on()
-    old.wait_serving(1, LONG)
-    write(old, "old", 2, VAULT)
+    old.wait_serving(1, LONG_TIMEOUT_SECONDS)
+    write(old, "old", 2, VAULT_BUCKET)
     listed = typed(None, *shlex.split(warning(old).split("`")[1])[1:])
     assert set(re.findall(r"/(?:old|new|both)-\d", listed)) == {"/old-0", "/old-1"} and not warning(new)
 
     assert "Add `--of " in typed(old, "restore", "--from", IN_VAULT, "--replace-live", *CONFIRM, code=1)
-    move_back = "restore", "--from", IN_VAULT, "--of", record(new)["cluster_id"], *CONFIRM
+    move_back = "restore", "--from", IN_VAULT, "--of", read_cluster_record(new)["cluster_id"], *CONFIRM
     told = typed(old, *move_back, "--replace-live")
     assert seen(old) == {"both": 5, "new": 3, "old": 0} and not warning(new), "a cluster that runs is not marked unasked"
-    write(old, "old", 4, VAULT)
-    generation = record(old)["generation"]
+    write(old, "old", 4, VAULT_BUCKET)
+    generation = read_cluster_record(old)["generation"]
     assert "keeps its data" in typed(old, *move_back, "--clients-stay-here", code=1)
     (printed,) = re.findall(r"WARNING: this cluster is a rehearsal .* `zkboot (restore .*?)`", told)
-    assert laptop.zkboot(*shlex.split(printed), *CONFIRM, cluster="").code == 0
-    assert seen(old) == {"both": 5, "new": 3, "old": 4} and record(old)["generation"] == generation
+    assert laptop.run_zkboot_cli(*shlex.split(printed), *CONFIRM, cluster="").code == 0
+    assert seen(old) == {"both": 5, "new": 3, "old": 4} and read_cluster_record(old)["generation"] == generation
     assert warning(new) and not warning(old)
-    assert [key for key in region.objects(bucket=VAULT) if "moved" in key] == [
-        f"backups/zk/{record(new)['cluster_id']}.moved.json"
+    assert [key for key in region.objects(bucket=VAULT_BUCKET) if "moved" in key] == [
+        f"backups/zk/{read_cluster_record(new)['cluster_id']}.moved.json"
     ]
     assert [refusal for refusal in region.gateway.refused if "s3:" in refusal] == []
 
@@ -211,7 +229,9 @@ def test_a_planned_move_loses_nothing_and_says_so(region: Region) -> None:
     with ensemble.client(old.leader().address, **old.client_options) as session:
         session.create("/queue/n-", sequence=True, makepath=True)
     old.scale(0)
-    old.wait_until(lambda: not old.living and not any(machine.on for machine in old.machines.values()), "all have gone", LONG)
+    old.wait_until(
+        lambda: not old.living and not any(machine.on for machine in old.machines.values()), "all have gone", LONG_TIMEOUT_SECONDS
+    )
     new, told = moved_to_the_other_region(region, "--planned-move")
     assert "Nothing is lost" in told and "; nothing was lost" in told and "skipped" not in told
     with ensemble.client(new.leader().address, **new.client_options) as session:
@@ -224,11 +244,13 @@ def test_a_cluster_halts_if_only_the_copy_has_its_last_writes(region: Region) ->
     to_the_first_bucket = Fault(faults.unavailable, (), "s3:*", 0, lambda environ: f"{BUCKET}/streams/" in environ["PATH_INFO"])
     with region.gateway.add(to_the_first_bucket):
         for _ in range(4):  # each round waits for the next segment
-            write(zk, f"new-{uuid4().hex}", 1, VAULT)
+            write(zk, f"new-{uuid4().hex}", 1, VAULT_BUCKET)
         region.lose(zk.living[0])
-    (successor,) = zk.wait_until(lambda: zk.living, "it is replaced", LONG)
-    hear(successor, f"halted: .*`zkboot restore --from {IN_VAULT} .* the copy has the newest data", region, LONG)
-    typed(zk, "restore", "--from", IN_VAULT, "--of", record(zk)["cluster_id"], *CONFIRM)
+    (successor,) = zk.wait_until(lambda: zk.living, "it is replaced", LONG_TIMEOUT_SECONDS)
+    wait_for_log_line(
+        successor, f"halted: .*`zkboot restore --from {IN_VAULT} .* the copy has the newest data", region, LONG_TIMEOUT_SECONDS
+    )
+    typed(zk, "restore", "--from", IN_VAULT, "--of", read_cluster_record(zk)["cluster_id"], *CONFIRM)
     assert seen(zk) == {"both": 5, "new": 4, "old": 0}
 
 
@@ -241,38 +263,38 @@ def next_second(region: Region) -> str:
 
 @pytest.mark.long
 def test_no_empty_cluster_begins_over_hidden_copies(region: Region) -> None:
-    old, s3 = with_copies(region), region.client("s3", THERE)
-    s3.put_bucket_versioning(Bucket=COPIES, VersioningConfiguration={"Status": "Enabled"})
-    back_up(old, old.living[0])
-    write(old, "both", 5, COPIES)
-    lost(old)
+    old, s3 = create_ensemble_with_copies(region), region.client("s3", VAULT_REGION)
+    s3.put_bucket_versioning(Bucket=COPY_BUCKET, VersioningConfiguration={"Status": "Enabled"})
+    ensure_current_backup(old, old.living[0])
+    write(old, "both", 5, COPY_BUCKET)
+    terminate_all(old)
     before = next_second(region)
-    for key in region.objects(bucket=COPIES):
-        s3.delete_object(Bucket=COPIES, Key=key)
+    for key in region.objects(bucket=COPY_BUCKET):
+        s3.delete_object(Bucket=COPY_BUCKET, Key=key)
     new = with_copies_as_its_bucket(region, 1, f"{NO_RECORD}, but there is a deleted backup .*`--as-of TIME`")
-    assert "--as-of TIME lists deleted ones" in typed(new, "restore", *ADOPTED, code=1)
-    typed(new, "restore", "--as-of", before, *ADOPTED)
+    assert "--as-of TIME lists deleted ones" in typed(new, "restore", *ADOPT_ID_FLAGS, code=1)
+    typed(new, "restore", "--as-of", before, *ADOPT_ID_FLAGS)
     assert seen(new)["both"] == 5
 
 
 @pytest.mark.slow
 def test_the_data_outlives_a_break_in(region: Region) -> None:
     old = production(region, 3)
-    began, cluster_id = break_in.under_writes(old), record(old)["cluster_id"]
-    lost(old)
+    began, cluster_id = break_in.start_break_in_under_writes(old), read_cluster_record(old)["cluster_id"]
+    terminate_all(old)
     break_in.delete_bucket(region, BUCKET)
-    break_in.spoil_copies(region, vault.role(REGION), VAULT, "zk")
+    break_in.corrupt_copies(region, vault.node_role_arn(REGION), VAULT_BUCKET, "zk")
 
-    vault.admit(region, [], [vault.role(THERE), ADMIN.arn])
+    vault.put_vault_policy(region, [], [vault.node_role_arn(VAULT_REGION), ADMIN.arn])
     place = ("--from", IN_VAULT, "--as-of", str(began.second))
     assert "DAMAGED" not in typed(None, "backups", *place) and "verified" in typed(None, "verify", *place)
     assert "created" in typed(None, "history", "/both-4", *place) and "1 bytes" in typed(None, "show", "/both-4", *place)
-    new = applied(region, 3, THERE, more=vault.reading(VAULT))
-    new.wait_serving(3, LONG)
+    new = applied(region, 3, VAULT_REGION, more=vault.read_statements(VAULT_BUCKET))
+    new.wait_serving(3, LONG_TIMEOUT_SECONDS)
     typed(new, "restore", *place, "--replace-live", *CONFIRM)
-    new.wait_serving(3, LONG)
+    new.wait_serving(3, LONG_TIMEOUT_SECONDS)
     print(f"the writes of {began.lost_seconds(new):.2f} s before the break-in are lost")
-    assert 0 < began.lost_seconds(new) <= break_in.PROMISED and seen(new)["both"] == 5
+    assert 0 < began.lost_seconds(new) <= break_in.MAX_LOSS_SECONDS and seen(new)["both"] == 5
     assert not list(
         segments.parse_segment_keys(((key, 0) for key in region.objects(bucket=NEW_BUCKET)), "streams/zk/", cluster_id)
     )
@@ -282,21 +304,21 @@ def test_the_data_outlives_a_break_in(region: Region) -> None:
 def test_staging_gets_a_copy_and_cannot_write_to_production(region: Region, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(laptop, "CLUSTER", "staging")
     zk = applied(region, 1, tls="on")
-    staging = applied(region, 1, name="staging", more=vault.reading(BUCKET))
-    zk.wait_serving(1, LONG)
+    staging = applied(region, 1, name="staging", more=vault.read_statements(BUCKET))
+    zk.wait_serving(1, LONG_TIMEOUT_SECONDS)
     only_kafka = [make_acl("x509", "CN=kafka,O=zk", all=True)]
     with ensemble.client(zk.leader().address, **zk.client_options) as session:
         session.create("/kafka", acl=only_kafka)
         session.create("/deleted", acl=only_kafka)
-        back_up(zk, zk.living[0])
+        ensure_current_backup(zk, zk.living[0])
         session.delete("/deleted")
         session.create("/later", acl=[*only_kafka, make_acl("world", "anyone", read=True)])
     write(zk, "both", 5, BUCKET)
-    staging.wait_serving(1, LONG)
-    own, before = record(staging)["cluster_id"], region.objects("backups/zk/")
+    staging.wait_serving(1, LONG_TIMEOUT_SECONDS)
+    own, before = read_cluster_record(staging)["cluster_id"], region.objects("backups/zk/")
     told = typed(staging, "restore", "--from", f"s3://{BUCKET}/backups/zk", "--replace-live", "--confirm", "staging")
     assert "may hold secrets and addresses of zk" in told and "cannot read or change 2 znodes, such as '/kafka'" in told
-    assert seen(staging)["both"] == 5 and record(staging)["cluster_id"] == own
+    assert seen(staging)["both"] == 5 and read_cluster_record(staging)["cluster_id"] == own
     assert region.objects("backups/zk/").keys() == before.keys() and region.gateway.refused == []
     with pytest.raises(ClientError, match="AccessDenied"):
-        break_in.as_role(region, vault.role(REGION, "staging")).put_object(Bucket=BUCKET, Key="backups/zk/a")
+        break_in.s3_client_as_role(region, vault.node_role_arn(REGION, "staging")).put_object(Bucket=BUCKET, Key="backups/zk/a")

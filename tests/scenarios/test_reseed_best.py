@@ -9,8 +9,16 @@ from tests.lab import ensemble
 from tests.lab.group import Group
 from tests.lab.machines import Machine
 from tests.lab.region import Region
-from tests.lab.story import hear, record
-from tests.lab.survivors import archived, end, ensemble_of, quiet_writes_kept, replaced, reseed_told, reseeded
+from tests.lab.scenario_helpers import read_cluster_record, wait_for_log_line
+from tests.lab.survivors import (
+    assert_earlier_writes_kept,
+    count_reseeds,
+    create_reported_ensemble,
+    quarantined_zxids,
+    terminate_without_replacement,
+    wait_for_replacements,
+    wait_for_reseed_summary,
+)
 
 NOBODY_ELSES = "/on-one-disk-alone"
 
@@ -21,22 +29,22 @@ def test_the_higher_epoch_is_chosen_over_the_higher_zxid(region: Region) -> None
 
     The other survivor took part in the next election.
     """
-    zk = ensemble_of(region, 5)
+    zk = create_reported_ensemble(region, 5)
     leader, followers = zk.leader(), zk.followers()
-    with quiet_writes_kept(zk):
+    with assert_earlier_writes_kept(zk):
         write_on_one_alone(zk, leader, followers)
         newer, gone = elect_again(zk, followers, epoch(leader))
-        end(region, gone)
+        terminate_without_replacement(region, gone)
         for machine in (leader, newer):
             machine.set_environment(ZKBOOT_LAB_STEP=None)
             machine.power_on()
-        told = reseed_told(newer, region)
+        told = wait_for_reseed_summary(newer, region)
         assert told.reported(leader) > told.zxid, "the other one's last transaction is the later one"
         assert told.epoch > told.zxid >> 32 == told.reported(leader) >> 32
         assert all("is terminated, last reported 0x" in told.others[machine.instance_id] for machine in gone)
-        replaced(zk, 5, 2)
-    assert not reseeded(leader) and record(zk)["seed"] == newer.instance_id
-    assert told.reported(leader) in archived(leader).values(), "what nobody was told of is kept aside"
+        wait_for_replacements(zk, 5, 2)
+    assert not count_reseeds(leader) and read_cluster_record(zk)["seed"] == newer.instance_id
+    assert told.reported(leader) in quarantined_zxids(leader).values(), "what nobody was told of is kept aside"
     with ensemble.client(newer.address) as session:
         assert not session.exists(NOBODY_ELSES)
 
@@ -78,25 +86,25 @@ def epoch(machine: Machine) -> int:
 
 @pytest.mark.long
 def test_of_two_equal_survivors_one_seeds(region: Region) -> None:
-    zk = ensemble_of(region, 5)
+    zk = create_reported_ensemble(region, 5)
     *gone, one, other = zk.living
-    with quiet_writes_kept(zk):
+    with assert_earlier_writes_kept(zk):
         for machine in zk.living:
             machine.freeze_zkboot()  # zkboot would open a session, which is a transaction
         for machine in zk.living:
             machine.power_cut()
-        end(region, gone)
+        terminate_without_replacement(region, gone)
         for machine in (one, other):
             machine.power_on()
-        region.wait_until(lambda: reseeded(one, other), "one of the two reseeds")
-        seed, left = (one, other) if reseeded(one) else (other, one)
-        told = reseed_told(seed, region)
+        region.wait_until(lambda: count_reseeds(one, other), "one of the two reseeds")
+        seed, left = (one, other) if count_reseeds(one) else (other, one)
+        told = wait_for_reseed_summary(seed, region)
         assert told.reported(left) == told.zxid, "they hold the same"
-        hear(
+        wait_for_log_line(
             left,
             rf"waiting: .*{seed.instance_id} has the newest data, {told.zxid:#x} of epoch {told.epoch} on its disk, and",
             region,
         )
-        replaced(zk, 5, 2)
-    assert reseeded(seed) == 1 and not reseeded(left)
-    assert told.zxid in archived(left).values()
+        wait_for_replacements(zk, 5, 2)
+    assert count_reseeds(seed) == 1 and not count_reseeds(left)
+    assert told.zxid in quarantined_zxids(left).values()

@@ -4,8 +4,8 @@ import pytest
 
 from tests.lab.machines import Machine
 from tests.lab.region import Region
-from tests.lab.story import LONG, Orders, every_write_kept, hear, launched
-from tests.lab.survivors import end, ensemble_of, replaced
+from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, StepFaults, assert_no_write_lost, wait_for_log_line, watch_launches
+from tests.lab.survivors import create_reported_ensemble, terminate_without_replacement, wait_for_replacements
 
 PROPOSED = "zoo.cfg.dynamic.next"
 
@@ -17,19 +17,21 @@ def proposed(machine: Machine) -> bool:
 @pytest.mark.long
 def test_a_joiner_dies_between_the_proposal_and_the_commit(region: Region) -> None:
     """The ensemble grows from one voter to two. The proposal needs the new member's own acknowledgement."""
-    zk = ensemble_of(region, 1, environment=Orders({1: "before:reconfigure:pause"}))
+    zk = create_reported_ensemble(region, 1, environment=StepFaults({1: "before:reconfigure:pause"}))
     seed = zk.leader()
-    with every_write_kept(zk) as ledger:
+    with assert_no_write_lost(zk) as ledger:
         zk.scale(2)
         region.wait_until(lambda: len(zk.living) == 2 and zk.living[1].stopped_at_step, "the newcomer is about to enter")
         joiner = zk.living[1]
         joiner.freeze_server()
         joiner.thaw_zkboot()
         region.wait_until(lambda: proposed(seed), "its entry is proposed")
-        end(region, [joiner])
-        ledger.wait_writing(LONG)
-        hear(seed, r"a pending change of members that can no longer be committed is set aside", region, LONG)
-        replaced(zk, 2, 1)
+        terminate_without_replacement(region, [joiner])
+        ledger.wait_writing(LONG_TIMEOUT_SECONDS)
+        wait_for_log_line(
+            seed, r"a pending change of members that can no longer be committed is set aside", region, LONG_TIMEOUT_SECONDS
+        )
+        wait_for_replacements(zk, 2, 1)
 
 
 @pytest.mark.long
@@ -40,12 +42,12 @@ def test_a_member_dies_between_the_proposal_and_the_commit(region: Region, joine
     Two members are frozen right before the proposal. ZooKeeper counts them as in step until `syncLimit` is over. Here this takes
     long enough for the proposal to be accepted.
     """
-    orders = Orders({3: "before:reconfigure:pause", 4: "before:report joining:pause"})
-    zk = ensemble_of(region, 3, environment=orders, settings={"zookeeper": {"sync_limit": 20}})
+    orders = StepFaults({3: "before:reconfigure:pause", 4: "before:report joining:pause"})
+    zk = create_reported_ensemble(region, 3, environment=orders, settings={"zookeeper": {"sync_limit": 20}})
     dying, staying = zk.followers()
     leader = zk.leader()
-    with every_write_kept(zk) as ledger:
-        two = launched(zk, 2)
+    with assert_no_write_lost(zk) as ledger:
+        two = watch_launches(zk, 2)
         zk.scale(5)
         joiner, fifth = region.wait_until(two, "two more are launched")
         region.wait_until(lambda: joiner.stopped_at_step, "the newcomer is about to enter")
@@ -53,16 +55,16 @@ def test_a_member_dies_between_the_proposal_and_the_commit(region: Region, joine
             machine.freeze_server()
         joiner.thaw_zkboot()
         region.wait_until(lambda: proposed(leader) and proposed(staying), "its entry is proposed")
-        end(region, [dying, joiner] if joiner_too else [dying])
+        terminate_without_replacement(region, [dying, joiner] if joiner_too else [dying])
         if joiner_too:
             aside = r"server \d+ has run \d+ s without a quorum: restarted; a pending change of members .* is set aside"
             for machine in (leader, staying):
-                hear(machine, aside, region, LONG)
+                wait_for_log_line(machine, aside, region, LONG_TIMEOUT_SECONDS)
         else:
             joiner.thaw_server()
-        ledger.wait_writing(LONG)
+        ledger.wait_writing(LONG_TIMEOUT_SECONDS)
         fifth.thaw_zkboot()
-        replaced(zk, 5, 1)
+        wait_for_replacements(zk, 5, 1)
 
 
 @pytest.mark.long
@@ -72,9 +74,9 @@ def test_a_voter_dies_while_another_leaves_for_a_spare(region: Region) -> None:
     The leader has enough followers to go on leading, because the spare counts as a follower. But the spare acknowledges nothing,
     so no client gets a session until the leader restarts.
     """
-    zk = ensemble_of(region, 4, settings={"zookeeper": {"sync_limit": 40}})
+    zk = create_reported_ensemble(region, 4, settings={"zookeeper": {"sync_limit": 40}})
     leader, (leaving, dying) = zk.leader(), zk.followers()
-    with every_write_kept(zk) as ledger:
+    with assert_no_write_lost(zk) as ledger:
         leader.freeze_zkboot()  # zkboot would otherwise promote the spare first
         leaving.stop_at_step("before:reconfigure:pause")
         region.no_capacity("a", "b", "c")
@@ -85,6 +87,8 @@ def test_a_voter_dies_while_another_leaves_for_a_spare(region: Region) -> None:
         region.wait_until(lambda: proposed(leader), "its leaving is proposed")
         region.lose(dying)
         leader.thaw_zkboot()
-        hear(leader, r"leads, and for \d+ s could not commit its change of members: restarted", region, LONG)
-        ledger.wait_writing(LONG)
-        replaced(zk, 4, 1)
+        wait_for_log_line(
+            leader, r"leads, and for \d+ s could not commit its change of members: restarted", region, LONG_TIMEOUT_SECONDS
+        )
+        ledger.wait_writing(LONG_TIMEOUT_SECONDS)
+        wait_for_replacements(zk, 4, 1)

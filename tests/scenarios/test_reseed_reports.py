@@ -12,30 +12,37 @@ from tests.lab.group import Group
 from tests.lab.ledger import Ledger
 from tests.lab.machines import Machine
 from tests.lab.region import Region
-from tests.lab.story import LONG, every_write_kept, hear, nobody_serves, record, reports
+from tests.lab.scenario_helpers import (
+    LONG_TIMEOUT_SECONDS,
+    assert_no_write_lost,
+    nobody_serves,
+    read_cluster_record,
+    read_reports,
+    wait_for_log_line,
+)
 from tests.lab.survivors import (
-    all_reported,
-    end,
-    ensemble_of,
-    first_stopped,
-    only_on,
-    replaced,
-    reseed_told,
-    written,
+    create_reported_ensemble,
+    cut_power_one_by_one,
+    have_all_reported,
+    list_ledger_znodes,
+    terminate_without_replacement,
+    wait_for_first_at_step,
+    wait_for_replacements,
+    wait_for_reseed_summary,
 )
 
 
 @pytest.mark.long
 def test_turns_that_take_longer_than_a_report_stands_hold_nobody_up(region: Region) -> None:
     """Each turn writes a new report, and uses this report."""
-    zk = ensemble_of(region, 3, settings={"timing": {"report_interval": 0.1}})
+    zk = create_reported_ensemble(region, 3, settings={"timing": {"report_interval": 0.1}})
     survivor, *gone = zk.living
-    with every_write_kept(zk) as ledger:
-        only_on(ledger, region, gone)
-        end(region, gone)
-        assert reseed_told(survivor, region).others.keys() == {machine.instance_id for machine in gone}
-        ledger.wait_writing(LONG)
-        replaced(zk, 3, 2)
+    with assert_no_write_lost(zk) as ledger:
+        cut_power_one_by_one(ledger, region, gone)
+        terminate_without_replacement(region, gone)
+        assert wait_for_reseed_summary(survivor, region).others.keys() == {machine.instance_id for machine in gone}
+        ledger.wait_writing(LONG_TIMEOUT_SECONDS)
+        wait_for_replacements(zk, 3, 2)
 
 
 @pytest.mark.long
@@ -44,33 +51,37 @@ def test_only_data_of_an_older_generation_is_left(region: Region) -> None:
 
     Only an operator can go back to this data, with a backup of it.
     """
-    zk = ensemble_of(region, 4)
+    zk = create_reported_ensemble(region, 4)
     with Ledger(zk) as ledger:
         ledger.wait_writing()
-        kept = written(zk)
+        kept = list_ledger_znodes(zk)
         old = left_in_the_first_generation(zk, ledger)
     gone = [machine for machine in zk.living if machine is not old]
-    end(region, gone)
-    before = record(zk)
+    terminate_without_replacement(region, gone)
+    before = read_cluster_record(zk)
     old.power_on()
-    said = hear(old, r"halted: too few voters of cluster zk remain .*`zkboot create --accept-data-loss`", region, LONG)
+    said = wait_for_log_line(
+        old, r"halted: too few voters of cluster zk remain .*`zkboot create --accept-data-loss`", region, LONG_TIMEOUT_SECONDS
+    )
     for machine in gone:
         assert f"{machine.instance_id}, {machine.address}) is terminated, last reported 0x" in said
     assert re.search(rf"{old.instance_id} reports 0x\w+ of generation 1, older than the last one created", said)
     refused = old.zkboot("reseed", "--confirm", "zk")
     assert refused.returncode == 1 and "generation 2 was created since" in refused.stdout
     assert old.zkboot("plan").returncode == 4
-    assert nobody_serves(zk) and record(zk) == before and told_data(zk, old)["identity"]["generation"] == 1
+    assert nobody_serves(zk) and read_cluster_record(zk) == before and told_data(zk, old)["identity"]["generation"] == 1
     held = told_data(zk, old)["data"]["zxid"]
     assert f"`zkboot backup` on {old.instance_id}, then `zkboot restore`, goes back to its {held} of generation 1" in said
-    made = old.zkboot("backup", timeout=LONG)
+    made = old.zkboot("backup", timeout=LONG_TIMEOUT_SECONDS)
     assert made.returncode == 0 and f"up to {held}" in made.stdout
-    hear(old, r"halted: .*`zkboot restore \S+` goes back to 0x\w+, \d+ s old, of a generation that was replaced; ", region)
+    wait_for_log_line(
+        old, r"halted: .*`zkboot restore \S+` goes back to 0x\w+, \d+ s old, of a generation that was replaced; ", region
+    )
     region.no_capacity()
-    restored = old.zkboot("restore", "--confirm", "zk", timeout=LONG)
+    restored = old.zkboot("restore", "--confirm", "zk", timeout=LONG_TIMEOUT_SECONDS)
     assert restored.returncode == 0 and f"restored at {held} from backup" in restored.stdout
-    replaced(zk, 4, 3)
-    assert kept and kept <= written(zk)
+    wait_for_replacements(zk, 4, 3)
+    assert kept and kept <= list_ledger_znodes(zk)
 
 
 def left_in_the_first_generation(zk: Group, ledger: Ledger) -> Machine:
@@ -82,23 +93,29 @@ def left_in_the_first_generation(zk: Group, ledger: Ledger) -> Machine:
     observer = zk.observers()[0]
     survivor, *gone = [machine for machine in zk.living if machine is not observer]
     ledger.wait_writing()
-    only_on(ledger, region, gone)
+    cut_power_one_by_one(ledger, region, gone)
     for machine in (survivor, observer):
         machine.stop_at_step("after:reseed:pause")
-    end(region, gone)
-    seed, old = first_stopped(zk, survivor, observer, "one has decided to reseed")
+    terminate_without_replacement(region, gone)
+    seed, old = wait_for_first_at_step(zk, survivor, observer, "one has decided to reseed")
     old.power_cut()
     seed.thaw_zkboot()
     region.no_capacity()
-    zk.wait_until(lambda: record(zk)["state"] == "created" and len(zk.voters()) == 3, "the second generation is created", LONG)
+    zk.wait_until(
+        lambda: read_cluster_record(zk)["state"] == "created" and len(zk.voters()) == 3,
+        "the second generation is created",
+        LONG_TIMEOUT_SECONDS,
+    )
     others = [machine for machine in zk.living if machine is not old]
-    zk.wait_until(lambda: all_reported(zk, others) and all(m.answer() for m in others), "its voters serve, and have reported")
+    zk.wait_until(
+        lambda: have_all_reported(zk, others) and all(m.answer() for m in others), "its voters serve, and have reported"
+    )
     ledger.wait_writing()
     assert told_data(zk, old)["identity"]["generation"] == 1
     return old
 
 
 def told_data(zk: Group, machine: Machine) -> dict[str, Any]:
-    report = reports(zk)[machine.instance_id]
+    report = read_reports(zk)[machine.instance_id]
     assert report["holds"] == "data"
     return report

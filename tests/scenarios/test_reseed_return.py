@@ -9,9 +9,27 @@ import pytest
 from tests.lab.errors import NotPossibleHere
 from tests.lab.machines import Machine
 from tests.lab.network import Namespaces
+from tests.lab.scenario_helpers import (
+    LONG_TIMEOUT_SECONDS,
+    assert_generation_created,
+    assert_no_write_lost,
+    expect_log_line,
+    read_cluster_record,
+    wait_for_full_check,
+    wait_for_log_line,
+    watch_launches,
+)
 from tests.lab.stage import Stage
-from tests.lab.story import LONG, created_once, every_write_kept, hear, launched, looked_again, record, says
-from tests.lab.survivors import archived, awaits, end, ensemble_of, only_on, replaced, reseed_told, reseeded
+from tests.lab.survivors import (
+    count_reseeds,
+    create_reported_ensemble,
+    cut_power_one_by_one,
+    quarantined_zxids,
+    terminate_without_replacement,
+    wait_for_missing_report_line,
+    wait_for_replacements,
+    wait_for_reseed_summary,
+)
 
 NOT_STARTED = r"stays stopped until the cluster record can be read: its disk is of generation 1, which was replaced"
 
@@ -29,47 +47,47 @@ def test_a_partitioned_minority_returns_after_the_reseed(stage: Stage) -> None:
         region = stage.region(Namespaces())
     except NotPossibleHere as reason:
         pytest.skip(f"SKIPPED, NOT PROVED: {reason}")
-    zk = ensemble_of(region, 5)
+    zk = create_reported_ensemble(region, 5)
     old = zk.followers()[0]
     *gone, seed = [machine for machine in zk.living if machine is not old]
-    with every_write_kept(zk) as ledger, ExitStack() as partitions:
+    with assert_no_write_lost(zk) as ledger, ExitStack() as partitions:
         partitions.enter_context(region.partition([old], [seed, *gone]))
         zk.wait_until(lambda: old.answer() is None, "cut off, it no longer serves")
         ledger.wait_writing()
         with zk.region.aws_outage(old):
-            only_on(ledger, region, gone[:2])
+            cut_power_one_by_one(ledger, region, gone[:2])
             gone[2].power_cut()
-            end(region, gone)
-            awaits(seed, old, "2 of 5", region)
-        told = reseed_told(seed, region)
+            terminate_without_replacement(region, gone)
+            wait_for_missing_report_line(seed, old, "2 of 5", region)
+        told = wait_for_reseed_summary(seed, region)
         assert told.reported(old) < told.zxid
-        hear(
+        wait_for_log_line(
             old,
             rf"waiting: {seed.instance_id}, the seed of generation 2, does not lead yet; this node keeps its data",
             region,
-            LONG,
+            LONG_TIMEOUT_SECONDS,
         )
-        ledger.wait_writing(LONG)
-        three = launched(zk, 3)
+        ledger.wait_writing(LONG_TIMEOUT_SECONDS)
+        three = watch_launches(zk, 3)
         region.no_capacity()
         new = zk.wait_until(three, "three are launched in place of the lost")
         for machine in new:
-            hear(machine, "power on", region)  # its network is connected then
+            wait_for_log_line(machine, "power on", region)  # its network is connected then
         partitions.enter_context(region.partition([old], new))
-        created_once(zk, 2)
-        looked_again(region, old)
-        assert old.answer() is None and not reseeded(old)
-        assert record(zk)["generation"] == 2
+        assert_generation_created(zk, 2)
+        wait_for_full_check(region, old)
+        assert old.answer() is None and not count_reseeds(old)
+        assert read_cluster_record(zk)["generation"] == 2
         with region.aws_outage(old):
-            hear(old, NOT_STARTED, region)
+            wait_for_log_line(old, NOT_STARTED, region)
             partitions.close()
             for _ in range(2):
-                with says(region, NOT_STARTED, old):
+                with expect_log_line(region, NOT_STARTED, old):
                     ledger.wait_writing()
-        replaced(zk, 5, 2)
+        wait_for_replacements(zk, 5, 2)
     known = said_since(old, r"generation 2")
     assert known and not any(re.search(STARTED, line) for line in known), "\n".join(known)
-    assert told.reported(old) in archived(old).values()
+    assert told.reported(old) in quarantined_zxids(old).values()
 
 
 def said_since(machine: Machine, pattern: str) -> list[str]:

@@ -2,11 +2,11 @@
 
 import pytest
 
-from tests.lab import stories
+from tests.lab import shared_scenarios
 from tests.lab.group import Group
 from tests.lab.region import Region
-from tests.lab.stories import wait_roles
-from tests.lab.story import LONG, Orders, created_once, every_write_kept
+from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, StepFaults, assert_generation_created, assert_no_write_lost
+from tests.lab.shared_scenarios import wait_roles
 
 SEVEN = {"ensemble": {"max_voters": 7}}
 
@@ -24,12 +24,12 @@ def voting(zk: Group) -> set[str]:
 
 @pytest.mark.long
 def test_three_to_five_and_two_of_five_terminated_at_once_and_back_to_three(zk: Group) -> None:
-    stories.three_to_five_and_two_of_five_terminated_at_once_and_back_to_three(zk)
+    shared_scenarios.three_to_five_and_two_of_five_terminated_at_once_and_back_to_three(zk)
 
 
 def test_a_spare_is_promoted_for_a_dead_voter(zk: Group) -> None:
     """An even desired capacity gives three voters and a spare. The spare's role changes without a restart."""
-    with every_write_kept(zk):
+    with assert_no_write_lost(zk):
         zk.scale(4)
         zk.wait_serving(4)
         wait_roles(zk, 3, 1)
@@ -44,19 +44,19 @@ def test_a_spare_is_promoted_for_a_dead_voter(zk: Group) -> None:
         zk.wait_until(lambda: any(machine.said(PROMOTED) for machine in zk.living), "the leader says so")
         zk.scale(3)
         zk.region.no_capacity()
-        zk.wait_serving(3, LONG)
+        zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
         wait_roles(zk, 3, 0)
 
 
 @pytest.mark.long
 def test_three_to_seven_to_three_in_one_step(region: Region) -> None:
-    zk = region.group(3, settings=SEVEN, environment=Orders())
+    zk = region.group(3, settings=SEVEN, environment=StepFaults())
     zk.wait_serving(3)
-    with every_write_kept(zk):
+    with assert_no_write_lost(zk):
         zk.scale(7)
-        zk.wait_serving(7, LONG)
+        zk.wait_serving(7, LONG_TIMEOUT_SECONDS)
         wait_roles(zk, 7, 0)
         zk.scale(3)
-        zk.wait_serving(3, LONG)
+        zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
         wait_roles(zk, 3, 0)
-    created_once(zk)
+    assert_generation_created(zk)

@@ -5,10 +5,10 @@ from kazoo.exceptions import NoAuthError
 from kazoo.security import make_digest_acl
 
 from tests.lab import ensemble
-from tests.lab.laptop import LOG_GROUP, Agents, account, shipped_metrics, zkboot
+from tests.lab.laptop import LOG_GROUP, SsmAgents, open_stack_region, run_zkboot_cli, ship_metrics_to_log_group
 from tests.lab.machines import Machine
-from tests.lab.story import LONG, every_write_kept, record
-from tests.lab.tls import CONFIRM, done, password
+from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, assert_no_write_lost, read_cluster_record
+from tests.lab.tls import CONFIRM, read_super_password, run_zkboot_ok
 
 WAIT = ("status", "--wait", "--timeout", "5m")
 
@@ -26,23 +26,29 @@ def is_super(machine: Machine, word: str) -> bool:
 def test_one_command_renews_the_super_password(monkeypatch: pytest.MonkeyPatch) -> None:
     """An ACL hides the configuration. So each member needs the former password, too, until the leader has restarted."""
     settings = {"aws": {"log_group": LOG_GROUP}, "timing": {"recover_interval": 3}}
-    with account() as region, shipped_metrics(region) as journal:
-        Agents(region, monkeypatch)
+    with open_stack_region() as region, ship_metrics_to_log_group(region) as journal:
+        SsmAgents(region, monkeypatch)
         zk = region.cluster(3, settings=settings, environment=lambda index: {"ZKBOOT_LAB_JOURNAL": journal})
-        done(*WAIT)
-        old, leader, servers = password(zk), zk.leader(), {machine: machine.server_pid for machine in zk.living}
-        with every_write_kept(zk), ensemble.client(leader.address) as admin:
+        run_zkboot_ok(*WAIT)
+        old, leader, servers = read_super_password(zk), zk.leader(), {machine: machine.server_pid for machine in zk.living}
+        with assert_no_write_lost(zk), ensemble.client(leader.address) as admin:
             admin.add_auth("digest", f"super:{old}")
             admin.set_acls("/zookeeper/config", [make_digest_acl("ann", "word", all=True)])
-            assert leader.zkboot("restart", "--new-password", *CONFIRM).returncode == zkboot("restart").code == 2
+            assert leader.zkboot("restart", "--new-password", *CONFIRM).returncode == run_zkboot_cli("restart").code == 2
             with region.signed_in("operator"):
-                assert zkboot("restart", "--new-password", *CONFIRM).code and password(zk) == old and "restart" not in record(zk)
+                assert (
+                    run_zkboot_cli("restart", "--new-password", *CONFIRM).code
+                    and read_super_password(zk) == old
+                    and "restart" not in read_cluster_record(zk)
+                )
             with region.signed_in("rescuer"):
-                said = done("restart", "--new-password", *CONFIRM)
-                assert "s for a new leader" in said and "WARNING" not in said and (new := password(zk)) not in said + old
-                assert zkboot("restart", "--new-password", *CONFIRM).code == 3
-                zk.wait_until(lambda: leader.server_pid != servers[leader], "the leader restarts", LONG)
+                said = run_zkboot_ok("restart", "--new-password", *CONFIRM)
+                assert (
+                    "s for a new leader" in said and "WARNING" not in said and (new := read_super_password(zk)) not in said + old
+                )
+                assert run_zkboot_cli("restart", "--new-password", *CONFIRM).code == 3
+                zk.wait_until(lambda: leader.server_pid != servers[leader], "the leader restarts", LONG_TIMEOUT_SECONDS)
                 assert all(machine.server_pid != pid for machine, pid in servers.items())
-                done(*WAIT)
-                zk.wait_until(lambda: all(zk.modes().values()), "all serve", LONG)
+                run_zkboot_ok(*WAIT)
+                zk.wait_until(lambda: all(zk.modes().values()), "all serve", LONG_TIMEOUT_SECONDS)
         assert [(is_super(machine, new), is_super(machine, old)) for machine in zk.living] == [(True, False)] * 3

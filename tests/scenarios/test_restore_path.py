@@ -4,15 +4,15 @@ import json
 
 from tests.lab import ensemble
 from tests.lab.group import Group
-from tests.lab.restores import CONFIRM, back_up
-from tests.lab.story import every_write_kept
+from tests.lab.restores import CONFIRM, ensure_current_backup
+from tests.lab.scenario_helpers import assert_no_write_lost
 
 
 def test_a_deleted_znode_comes_back_while_a_client_writes(zk: Group) -> None:
     typing = zk.followers()[0]
     with ensemble.client(zk.leader().address, **zk.client_options) as session:
         session.create("/configs/app/limits", b"100 per second", makepath=True)
-        back_up(zk, typing)
+        ensure_current_backup(zk, typing)
         later = f"0x{session.create('/configs/later', include_data=True)[1].czxid + 1:x}"
         session.delete("/configs/app", recursive=True)
     asked = ("restore", "--path", "/configs/app", "--before", later)
@@ -20,7 +20,7 @@ def test_a_deleted_znode_comes_back_while_a_client_writes(zk: Group) -> None:
     assert told.returncode == 0 and json.loads(told.stdout)["create"] == ["/configs/app", "/configs/app/limits"], told.stdout
     unnamed = typing.zkboot(*asked)
     assert unnamed.returncode == 2 and "nothing was done: to confirm" in unnamed.stdout
-    with every_write_kept(zk):
+    with assert_no_write_lost(zk):
         done = typing.zkboot(*asked, *CONFIRM)
     assert done.returncode == 0 and "create /configs/app/limits (14 bytes)" in done.stdout, done.stdout
     with ensemble.client(zk.leader().address, **zk.client_options) as session:

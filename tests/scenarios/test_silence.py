@@ -6,10 +6,10 @@ from tests.lab.errors import NotPossibleHere
 from tests.lab.group import Group
 from tests.lab.machines import Machine
 from tests.lab.network import Namespaces
-from tests.lab.quorum import elections, watched_connections
-from tests.lab.settings import merged
+from tests.lab.quorum import count_elections, count_keepalive_connections
+from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, assert_no_write_lost, watch_launches
+from tests.lab.settings import deep_merge
 from tests.lab.stage import Stage
-from tests.lab.story import LONG, every_write_kept, launched
 from zkboot.settings.keys import Timing, Zookeeper
 
 WATCHED = {"timing": {"silence_limit": Timing().silence_limit, "start_limit": 120, "ask_timeout": 5}}
@@ -25,13 +25,17 @@ def three(stage: Stage, settings: dict[str, object]) -> Group:
         zk = stage.region(Namespaces()).group(3, settings=settings)
     except NotPossibleHere as reason:
         pytest.skip(f"SKIPPED, NOT PROVED: {reason}")
-    zk.wait_serving(3, LONG)
+    zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
     return zk
 
 
 def wait_watched(zk: Group) -> None:
     for machine, count in {zk.leader(): 2, **dict.fromkeys(zk.followers(), 1)}.items():
-        zk.wait_until(lambda m=machine, n=count: watched_connections(m) == n, f"{machine} watches its connections", LONG)
+        zk.wait_until(
+            lambda m=machine, n=count: count_keepalive_connections(m) == n,
+            f"{machine} watches its connections",
+            LONG_TIMEOUT_SECONDS,
+        )
 
 
 def serve_alone(two: list[Machine]) -> bool:
@@ -39,50 +43,56 @@ def serve_alone(two: list[Machine]) -> bool:
 
 
 def test_a_silent_leader_is_replaced_and_a_stalled_one_is_not(stage: Stage) -> None:
-    zk = three(stage, merged(WATCHED, ENDLESS))
-    with every_write_kept(zk) as ledger:
+    zk = three(stage, deep_merge(WATCHED, ENDLESS))
+    with assert_no_write_lost(zk) as ledger:
         wait_watched(zk)
         leader, followers = zk.leader(), zk.followers()
-        before = [elections(machine) for machine in zk.living]
+        before = [count_elections(machine) for machine in zk.living]
         leader.freeze_server()
         stalled = ledger.seconds
         zk.wait_until(lambda: ledger.seconds > stalled + 3 * Timing().silence_limit, "the stall is longer than the limit")
         leader.thaw_server()
         ledger.wait_writing()
-        assert [elections(machine) for machine in zk.living] == before
+        assert [count_elections(machine) for machine in zk.living] == before
 
         with zk.region.partition([leader], followers):
             zk.wait_until(lambda: serve_alone(followers), "the other two elect a leader")
             zk.wait_until(lambda: leader.answer() is None, "the former leader stops serving")
-        zk.wait_serving(3, LONG)
+        zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
 
         wait_watched(zk)  # these are new connections
         with ledger.rest():  # an idle connection sends probes
             leader, followers = zk.leader(), zk.followers()
             leader.power_cut()
             zk.wait_until(lambda: serve_alone(followers), "the other two elect a leader")
-        ledger.wait_writing(LONG)
+        ledger.wait_writing(LONG_TIMEOUT_SECONDS)
 
 
 def test_the_leader_dies_while_one_follower_watches_and_one_does_not(stage: Stage) -> None:
     """This is the middle of an upgrade. The new member looks for a leader long before the old one, and has the better vote."""
-    zk = three(stage, merged(merged(WATCHED, USUAL), AS_BEFORE))
-    with every_write_kept(zk) as ledger:
+    zk = three(stage, deep_merge(deep_merge(WATCHED, USUAL), AS_BEFORE))
+    with assert_no_write_lost(zk) as ledger:
         leader, (old, replaced) = zk.leader(), zk.followers()
-        servers, before = (leader.server_pid, old.server_pid), elections(old)
-        zk.new_version(merged(WATCHED, USUAL))
-        successors = launched(zk)
+        servers, before = (leader.server_pid, old.server_pid), count_elections(old)
+        zk.new_launch_template_version(deep_merge(WATCHED, USUAL))
+        successors = watch_launches(zk)
         zk.region.terminate(replaced)
         (new,) = zk.wait_until(successors, "a successor is launched")
-        zk.wait_serving(3, LONG)
-        zk.wait_until(lambda: watched_connections(new) == 1, "the new member watches its connection", LONG)
-        assert (leader.server_pid, old.server_pid, elections(old), watched_connections(old)) == (*servers, before, 0)
+        zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
+        zk.wait_until(
+            lambda: count_keepalive_connections(new) == 1, "the new member watches its connection", LONG_TIMEOUT_SECONDS
+        )
+        assert (leader.server_pid, old.server_pid, count_elections(old), count_keepalive_connections(old)) == (
+            *servers,
+            before,
+            0,
+        )
 
         servers = (old.server_pid, new.server_pid)
         with ledger.event("the leader's host dies"):
             leader.power_cut()
             zk.wait_until(lambda: serve_alone([old, new]), "the other two elect a leader")
-            ledger.wait_writing(LONG)
+            ledger.wait_writing(LONG_TIMEOUT_SECONDS)
         assert (old.server_pid, new.server_pid) == servers
     assert ledger.report is not None
     print(f"a client paused for {ledger.report.events[0].longest_gap:.1f} s")

@@ -16,12 +16,21 @@ from tests.lab import ensemble
 from tests.lab.group import Group
 from tests.lab.machines import CHECKOUT, Machine
 from tests.lab.region import Region
-from tests.lab.restores import CONFIRM, backed_up, given_up
-from tests.lab.settings import PATIENT, WITH_TLS, merged, zookeeper_home
-from tests.lab.story import LONG, created_once, every_write_kept, forget_zkboot, hear, launched, record, replace_all
-from tests.lab.survivors import written
-from tests.lab.tls import client_file, has_switched, levels, password, with_certificates
-from tests.scenarios.by_hand import adopt, stop_server
+from tests.lab.restores import CONFIRM, write_after_backup, write_and_back_up_znodes
+from tests.lab.scenario_helpers import (
+    LONG_TIMEOUT_SECONDS,
+    assert_generation_created,
+    assert_no_write_lost,
+    read_cluster_record,
+    remove_zkboot_state,
+    replace_all_machines,
+    wait_for_log_line,
+    watch_launches,
+)
+from tests.lab.settings import LONG_TIMEOUTS, WITH_TLS, deep_merge, zookeeper_home
+from tests.lab.survivors import list_ledger_znodes
+from tests.lab.tls import create_tls_ensemble, has_switched, read_super_password, tls_stages, write_client_pem
+from tests.scenarios.by_hand import adopt_machine, stop_server
 from zkboot.errors import ZkbootError
 from zkboot.model import TlsStage
 from zkboot.tls import authority, ca_parameters
@@ -39,7 +48,7 @@ def test_a_living_ensemble_changes_over_and_back(region: Region) -> None:
     zk = region.group(3)
     zk.wait_serving(3)
     assert is_heard(zk)
-    with every_write_kept(zk) as ledger:
+    with assert_no_write_lost(zk) as ledger:
         for wish in ("on", "off"):
             with ledger.event(wish):
                 switch(zk, wish)
@@ -48,12 +57,12 @@ def test_a_living_ensemble_changes_over_and_back(region: Region) -> None:
 
 @pytest.mark.long
 def test_one_refresh_requires_certificates_and_one_ends_that(region: Region) -> None:
-    zk = region.group(3, settings=PATIENT)
+    zk = region.group(3, settings=LONG_TIMEOUTS)
     zk.wait_serving(3)
     with ensemble.client(zk.leader().address) as plain:
         plain.create("/kept")
     switch(zk, "required")
-    file = client_file(zk)
+    file = write_client_pem(zk)
     for machine in zk.living:
         with pytest.raises(KazooException), ensemble.client(machine.address) as plain:
             plain.get("/kept")
@@ -61,15 +70,15 @@ def test_one_refresh_requires_certificates_and_one_ends_that(region: Region) -> 
             assert known.exists("/kept")
     switch(zk, "off")
     with ensemble.client(zk.leader().address) as plain:
-        assert plain.exists("/kept") and record(zk)["schema"] == 1
+        assert plain.exists("/kept") and read_cluster_record(zk)["schema"] == 1
 
 
 def switch(zk: Group, wish: str) -> None:
     """Do what one `terraform apply` does, and wait until the members have restarted."""
-    zk.new_version(merged(zk.plan.settings, {"zookeeper": {"tls": wish}}))
+    zk.new_launch_template_version(deep_merge(zk.plan.settings, {"zookeeper": {"tls": wish}}))
     zk.refresh()
-    zk.wait_until(lambda: zk.last_refresh()["Status"] == "Successful", "the refresh is over", LONG)
-    zk.wait_until(lambda: has_switched(zk, wish), f"all serve with tls = {wish}", LONG)
+    zk.wait_until(lambda: zk.last_refresh()["Status"] == "Successful", "the refresh is over", LONG_TIMEOUT_SECONDS)
+    zk.wait_until(lambda: has_switched(zk, wish), f"all serve with tls = {wish}", LONG_TIMEOUT_SECONDS)
 
 
 def is_heard(zk: Group) -> bool:
@@ -93,9 +102,9 @@ def is_heard(zk: Group) -> bool:
 
 def test_clients_and_members_without_a_certificate_are_refused(region: Region) -> None:
     """The ensemble is created with TLS. Then a member reboots while it cannot reach SSM."""
-    zk = with_certificates(region)
+    zk = create_tls_ensemble(region)
     file = zk.client_options["certfile"]
-    with every_write_kept(zk):
+    with assert_no_write_lost(zk):
         with pytest.raises(KazooException), ensemble.client(zk.leader().address) as stranger:
             stranger.get("/zookeeper/config")
         with (
@@ -108,12 +117,17 @@ def test_clients_and_members_without_a_certificate_are_refused(region: Region) -
             member.power_cut()
             member.power_on()
             zk.wait_serving(3)
-    assert levels(zk) == [3] * 3 and not region.gateway.refused
+    assert tls_stages(zk) == [3] * 3 and not region.gateway.refused
     identity = zk_cli(member, "get /zkboot")
     assert "/zkboot" not in identity.splitlines() and '"cluster_id"' in identity
     with ensemble.client(member.address, **zk.client_options) as client:  # only owners of the clients' certificate may read
         client.create("/theirs", b"hello", acl=[make_acl("x509", f"CN=client,O={zk.plan.cluster}", all=True)])
-        typed = ["get /theirs", "addauth digest ann:word", "create /hers hi auth::cdrwa", f"addauth digest super:{password(zk)}"]
+        typed = [
+            "get /theirs",
+            "addauth digest ann:word",
+            "create /hers hi auth::cdrwa",
+            f"addauth digest super:{read_super_password(zk)}",
+        ]
         said = zk_cli(member, "", [*typed, "get /theirs"])
         assert -1 < said.find("Insufficient permission : /theirs") < said.find("hello")  # the super user may read everything
         with pytest.raises(NoAuthError):
@@ -131,15 +145,15 @@ def test_a_first_start_waits_for_its_certificate(region: Region) -> None:
     """No node reaches SSM, and a machine is replaced. The new one says why it waits, and joins when SSM answers again."""
     zk = region.group(3, settings={"zookeeper": {"tls": "on"}})
     zk.wait_serving(3)
-    with every_write_kept(zk):
+    with assert_no_write_lost(zk):
         with region.deny("ssm:*"):
-            new = launched(zk)
+            new = watch_launches(zk)
             region.lose(zk.followers()[0])
             (newcomer,) = zk.wait_until(new, "a machine is launched")
-            hear(newcomer, "ssm:GetParameter", region)
+            wait_for_log_line(newcomer, "ssm:GetParameter", region)
             assert not (newcomer.root / "etc/zookeeper/tls/node.pem").exists() and not newcomer.server_pid
         zk.wait_serving(3)
-    assert levels(zk) == [TlsStage.TLS_ONLY] * 3
+    assert tls_stages(zk) == [TlsStage.TLS_ONLY] * 3
 
 
 @pytest.mark.long
@@ -151,38 +165,38 @@ def test_without_the_setting_an_ensemble_keeps_what_it_has(region: Region, befor
     """
     zk = region.group(3, settings={"zookeeper": {"tls": before}})
     zk.wait_serving(3)
-    with every_write_kept(zk):
-        replace_all(zk, WITH_TLS)
-    assert levels(zk) == [level] * 3
-    _, held = backed_up(zk)
+    with assert_no_write_lost(zk):
+        replace_all_machines(zk, WITH_TLS)
+    assert tls_stages(zk) == [level] * 3
+    _, held = write_and_back_up_znodes(zk)
     for machine in zk.living:
         region.lose(machine)
-    zk.wait_serving(3, LONG)
-    assert held <= written(zk) and levels(zk) == [level] * 3
+    zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
+    assert held <= list_ledger_znodes(zk) and tls_stages(zk) == [level] * 3
 
 
 @pytest.mark.long
 def test_an_operator_adopts_drills_reseeds_and_restores_with_tls(region: Region) -> None:
     """Each command connects with the node's own certificate, because the members refuse clients without one."""
-    zk = with_certificates(region)
-    forget_zkboot(zk)
-    with every_write_kept(zk):
+    zk = create_tls_ensemble(region)
+    remove_zkboot_state(zk)
+    with assert_no_write_lost(zk):
         for machine in zk.living:
             stop_server(zk, machine)
-            adopt(zk, machine)
-        zk.wait_serving(3, LONG)
-    created_once(zk, 1)
-    name, held = backed_up(zk)
-    later, follower = given_up(zk, held), zk.followers()[0]
-    assert f"drilled {name}" in follower.zkboot("verify", "--drill", timeout=LONG).stdout
+            adopt_machine(zk, machine)
+        zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
+    assert_generation_created(zk, 1)
+    name, held = write_and_back_up_znodes(zk)
+    later, follower = write_after_backup(zk, held), zk.followers()[0]
+    assert f"drilled {name}" in follower.zkboot("verify", "--drill", timeout=LONG_TIMEOUT_SECONDS).stdout
     zk.wait_until(lambda: len({one.zxid if (one := machine.answer()) else 0 for machine in zk.living}) == 1, "all hold all")
     for generation, command in ((2, ("reseed",)), (3, ("restore", name))):
-        done = follower.zkboot(*command, "--replace-live", *CONFIRM, timeout=LONG)
+        done = follower.zkboot(*command, "--replace-live", *CONFIRM, timeout=LONG_TIMEOUT_SECONDS)
         assert done.returncode == 0, done.stdout
-        zk.wait_serving(3, LONG)
-        created_once(zk, generation)
-        assert held <= written(zk) and (later <= written(zk)) == (command[0] == "reseed")
-    assert levels(zk) == [TlsStage.TLS_ONLY] * 3 and not region.gateway.refused
+        zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
+        assert_generation_created(zk, generation)
+        assert held <= list_ledger_znodes(zk) and (later <= list_ledger_znodes(zk)) == (command[0] == "reseed")
+    assert tls_stages(zk) == [TlsStage.TLS_ONLY] * 3 and not region.gateway.refused
 
 
 def certificates(zk: Group, address: str) -> dict[str, str]:
@@ -225,4 +239,6 @@ def zk_cli(member: Machine, command: str, typed: Sequence[str] = ()) -> str:
     path.write_text(script)
     asked = ["bash", str(path), "-server", f"{member.address}:2181", *command.split()]
     lines, both = "".join(f"{line}\n" for line in typed), subprocess.STDOUT
-    return subprocess.run(asked, input=lines, stdout=subprocess.PIPE, stderr=both, text=True, timeout=LONG, check=False).stdout
+    return subprocess.run(
+        asked, input=lines, stdout=subprocess.PIPE, stderr=both, text=True, timeout=LONG_TIMEOUT_SECONDS, check=False
+    ).stdout

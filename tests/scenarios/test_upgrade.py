@@ -4,13 +4,13 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab.ensemble import ask, client
+from tests.lab.ensemble import client, query_srvr
 from tests.lab.errors import NotPossibleHere
-from tests.lab.former import VERSION, former_home
 from tests.lab.group import Group
+from tests.lab.old_zookeeper_home import VERSION, make_old_zookeeper_home
 from tests.lab.region import Region
-from tests.lab.servers import DEADLINE, machines
-from tests.lab.story import every_write_kept, replace_all
+from tests.lab.scenario_helpers import assert_no_write_lost, replace_all_machines
+from tests.lab.servers import TIMEOUT_SECONDS, open_machines
 from zkboot.model import Mode
 from zkboot.zookeeper.server import NodeServer
 
@@ -18,7 +18,7 @@ from zkboot.zookeeper.server import NodeServer
 @pytest.fixture(scope="module")
 def former(tmp_path_factory: pytest.TempPathFactory) -> Path:
     try:
-        return former_home(tmp_path_factory.mktemp("former") / "zookeeper")
+        return make_old_zookeeper_home(tmp_path_factory.mktemp("former") / "zookeeper")
     except NotPossibleHere as reason:
         pytest.skip(f"SKIPPED, NOT PROVED: {reason}")
 
@@ -28,7 +28,7 @@ def versions(zk: Group) -> set[str]:
 
 
 def version(address: str) -> str:
-    answer = ask(address, DEADLINE)
+    answer = query_srvr(address, TIMEOUT_SECONDS)
     assert answer is not None
     return answer.version
 
@@ -38,19 +38,19 @@ def test_an_instance_refresh_brings_another_zookeeper_and_takes_it_back(region: 
     settings = {"node": {"zookeeper_home": str(former)}}
     zk = region.group(3, settings=settings)
     zk.wait_serving(3)
-    with every_write_kept(zk) as ledger:
+    with assert_no_write_lost(zk) as ledger:
         assert versions(zk) == {VERSION}
         with ledger.event("the upgrade"):
-            replace_all(zk, {})
+            replace_all_machines(zk, {})
         assert len(versions(zk) - {VERSION}) == 1
         with ledger.event("the way back"):
-            replace_all(zk, settings)
+            replace_all_machines(zk, settings)
         assert versions(zk) == {VERSION}
 
 
 def test_what_one_version_wrote_the_other_opens(tmp_path: Path, former: Path) -> None:
     """This happens if a backup is restored after the upgrade, or after a downgrade."""
-    with machines(tmp_path, 1) as (one,):
+    with open_machines(tmp_path, 1) as (one,):
         node = one.settings.node._replace(zookeeper_home=str(former))
         today, then = one.server, NodeServer(one.settings._replace(node=node))
         one.server = then

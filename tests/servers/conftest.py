@@ -4,13 +4,13 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.lab.aws import Node, node
+from tests.lab.aws import AwsNode, open_aws_node
 from tests.lab.region import Region
 
 
 @pytest.fixture(scope="module")
-def aws() -> Iterator[Node]:
-    with node() as found:
+def aws() -> Iterator[AwsNode]:
+    with open_aws_node() as found:
         yield found
 
 

@@ -10,35 +10,35 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab.alarms import Figures, alarms, boot_failed
+from tests.lab.alarm_watcher import MetricsReceiver
+from tests.lab.alarms import GroupMetrics, load_alarms, load_boot_failed_alarm
 from tests.lab.errors import NotPossibleHere
 from tests.lab.group import Group
 from tests.lab.machines import Machine
 from tests.lab.region import Region
-from tests.lab.restores import back_up
-from tests.lab.story import LONG, delete_record, put_record, record
-from tests.lab.watched import Lines
+from tests.lab.restores import ensure_current_backup
+from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, delete_record, put_record, read_cluster_record
 from zkboot.monitoring.metrics import METRICS
 from zkboot.settings.keys import Timing
 
 pytestmark = pytest.mark.slow
 
-ALARMS = alarms()
+ALARMS = load_alarms()
 LONGEST = max(alarm.minutes for alarm in ALARMS.values())
 FULL_HERE = shutil.disk_usage("/").used / shutil.disk_usage("/").total > 0.75
 CLUSTER = "zk"
 
 
 @pytest.fixture(scope="module")
-def lines() -> Iterator[Lines]:
+def lines() -> Iterator[MetricsReceiver]:
     with tempfile.TemporaryDirectory() as folder:
-        lines = Lines(Path(folder) / "journal")
+        lines = MetricsReceiver(Path(folder) / "journal")
         yield lines
         lines.close()
 
 
 @pytest.fixture(scope="module")
-def zk(lines: Lines) -> Iterator[Group]:
+def zk(lines: MetricsReceiver) -> Iterator[Group]:
     settings = {"aws": {"log_group": f"/zkboot/{CLUSTER}"}, "backup": {"stream": "on"}}
     with Region() as region:
         region.no_capacity("c")
@@ -51,18 +51,18 @@ def zk(lines: Lines) -> Iterator[Group]:
         zk.wait_until(lambda: all(machine.said("recovery every") for machine in zk.living), "each machine has its timers")
         expect(zk, lines, "no-fresh-backup")  # no backup is verified yet
         for machine in zk.living:  # each looks at the backups, as its timer does a few minutes after the boot
-            back_up(zk, machine)
+            ensure_current_backup(zk, machine)
         yield zk
 
 
-def ringing(lines: Lines, on: list[Machine]) -> set[str]:
+def ringing(lines: MetricsReceiver, on: list[Machine]) -> set[str]:
     """Return the alarms that would ring if the newest figures of the running machines were repeated every minute."""
     minute = [lines.newest[machine.instance_id] for machine in on]
-    found = {name for name, alarm in ALARMS.items() if alarm.rings(CLUSTER, [minute] * LONGEST)}
+    found = {name for name, alarm in ALARMS.items() if alarm.fires(CLUSTER, [minute] * LONGEST)}
     return found - {"disk-filling"} if on and FULL_HERE else found
 
 
-def expect(zk: Group, lines: Lines, *expected: str) -> None:
+def expect(zk: Group, lines: MetricsReceiver, *expected: str) -> None:
     """Wait until exactly these alarms ring. Only figures of turns that began after this call count."""
     on = [machine for machine in zk.living if machine.on]
     before = dict(lines.count)
@@ -72,14 +72,14 @@ def expect(zk: Group, lines: Lines, *expected: str) -> None:
         new = all(lines.count.get(m.instance_id, 0) >= before.get(m.instance_id, 0) + 2 for m in on)
         return new and ringing(lines, on) == set(expected)
 
-    zk.wait_until(as_expected, f"just {expected or 'none'} of the alarms ring", LONG)
+    zk.wait_until(as_expected, f"just {expected or 'none'} of the alarms ring", LONG_TIMEOUT_SECONDS)
 
 
-def tells(lines: Lines, machine: Machine, figures: dict[str, object]) -> bool:
+def tells(lines: MetricsReceiver, machine: Machine, figures: dict[str, object]) -> bool:
     return figures.items() <= lines.newest[machine.instance_id].items()
 
 
-def test_while_all_is_well_none_rings(zk: Group, lines: Lines) -> None:
+def test_while_all_is_well_none_rings(zk: Group, lines: MetricsReceiver) -> None:
     expect(zk, lines)
     figures = {"Quorum": 1, "Halted": 0, "ZxidLag": 0, "Decision": "healthy"}
     zk.wait_until(lambda: tells(lines, zk.leader(), figures | {"Voters": 3, "Tolerance": 1, "Spares": 0}), "the leader's figures")
@@ -99,7 +99,7 @@ def test_while_all_is_well_none_rings(zk: Group, lines: Lines) -> None:
 
 
 @pytest.mark.long
-def test_a_new_leader_tells_what_the_old_one_did(zk: Group, lines: Lines) -> None:
+def test_a_new_leader_tells_what_the_old_one_did(zk: Group, lines: MetricsReceiver) -> None:
     old = zk.leader()
     old.kill_server()
     zk.wait_until(lambda: [mode for mode in zk.modes().values() if mode == "leader"], "one leads")
@@ -107,7 +107,7 @@ def test_a_new_leader_tells_what_the_old_one_did(zk: Group, lines: Lines) -> Non
     expect(zk, lines)
 
 
-def test_the_backup_is_too_old(zk: Group, lines: Lines) -> None:
+def test_the_backup_is_too_old(zk: Group, lines: MetricsReceiver) -> None:
     for machine in zk.living:
         machine.skew_clock(ALARMS["no-fresh-backup"].threshold + 60)
     expect(zk, lines, "no-fresh-backup")
@@ -117,11 +117,11 @@ def test_the_backup_is_too_old(zk: Group, lines: Lines) -> None:
         machine.skew_clock(0)
 
 
-def test_a_voter_is_gone_then_two_then_all(zk: Group, lines: Lines) -> None:
-    zk.wait_serving(3, LONG)
+def test_a_voter_is_gone_then_two_then_all(zk: Group, lines: MetricsReceiver) -> None:
+    zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
     lost: list[Machine] = []
     # Silence is trouble, except for figures that not every member has.
-    silent = {name for name, alarm in ALARMS.items() if not alarm.bearable}
+    silent = {name for name, alarm in ALARMS.items() if not alarm.ignores_missing_data}
     for machine, expected in zip(
         [*zk.followers(), zk.leader()], ({"no-tolerance"}, {"no-tolerance", "no-quorum"}, silent), strict=True
     ):
@@ -129,17 +129,17 @@ def test_a_voter_is_gone_then_two_then_all(zk: Group, lines: Lines) -> None:
         lost.append(machine)
         left = [m for m in zk.living if m.on]
         if len(left) == 1:
-            zk.wait_until(lambda left=left: not left[0].answer(), "the last one no longer serves", LONG)
+            zk.wait_until(lambda left=left: not left[0].answer(), "the last one no longer serves", LONG_TIMEOUT_SECONDS)
         elif left:
-            zk.wait_until(lambda: len([m for m in zk.modes().values() if m]) == 2, "two serve", LONG)
+            zk.wait_until(lambda: len([m for m in zk.modes().values() if m]) == 2, "two serve", LONG_TIMEOUT_SECONDS)
         expect(zk, lines, *expected)
     for machine in lost:
         machine.power_on()
-    zk.wait_serving(3, LONG)
+    zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
     expect(zk, lines)
 
 
-def test_a_person_must_decide(zk: Group, lines: Lines) -> None:
+def test_a_person_must_decide(zk: Group, lines: MetricsReceiver) -> None:
     for machine in zk.living:
         machine.power_cut()
     kept = delete_record(zk)
@@ -149,19 +149,19 @@ def test_a_person_must_decide(zk: Group, lines: Lines) -> None:
     expect(zk, lines, "halted", "no-quorum", "no-tolerance")
     put_record(zk, kept)
     zk.wait_serving(3)
-    assert record(zk)["state"] == "created"
+    assert read_cluster_record(zk)["state"] == "created"
     expect(zk, lines)
 
 
 def test_an_instance_does_not_come_to_serve(zk: Group) -> None:
-    alarm = boot_failed(Timing().bootstrap_timeout)
+    alarm = load_boot_failed_alarm(Timing().bootstrap_timeout)
     before = figures(zk)
-    assert not alarm.rings([before] * alarm.minutes)
+    assert not alarm.fires([before] * alarm.minutes)
     zk.region.no_capacity("a", "b", "c")
     zk.scale(4)
-    assert alarm.rings([figures(zk)] * alarm.minutes)
-    assert not alarm.rings([before, *[figures(zk)] * (alarm.minutes - 1)]), "a boot has its time"
-    assert alarm.rings([None] * alarm.minutes)
+    assert alarm.fires([figures(zk)] * alarm.minutes)
+    assert not alarm.fires([before, *[figures(zk)] * (alarm.minutes - 1)]), "a boot has its time"
+    assert alarm.fires([None] * alarm.minutes)
     zk.scale(3)
     zk.region.no_capacity()
     zk.wait_serving(3)
@@ -172,7 +172,7 @@ def test_a_successor_does_not_come_to_serve(zk: Group) -> None:
 
     The alarm does not ring if the new instances arrive one after the other.
     """
-    alarm = boot_failed(Timing().bootstrap_timeout)
+    alarm = load_boot_failed_alarm(Timing().bootstrap_timeout)
     region = zk.region
     group = region.group(3, name="refreshed", command=("/bin/true",))
 
@@ -185,28 +185,28 @@ def test_a_successor_does_not_come_to_serve(zk: Group) -> None:
     region.wait_until(lambda: len(group.living) == 3, "all are launched")
     completed("zkboot-launch", "Pending:Wait")
     region.wait_until(lambda: group.in_service(3), "all are in service")
-    group.new_version()
+    group.new_launch_template_version()
     minutes = [figures(group)]
     group.refresh()
     for _ in range(3):
-        region.wait_until(lambda: figures(group) == Figures(3, 3, 1, 0), "a successor is launched")
-        assert alarm.rings([figures(group)] * alarm.minutes)
+        region.wait_until(lambda: figures(group) == GroupMetrics(3, 3, 1, 0), "a successor is launched")
+        assert alarm.fires([figures(group)] * alarm.minutes)
         minutes += [figures(group)] * (alarm.minutes - 1)  # nearly as long as a boot may take
         completed("zkboot-launch", "Pending:Wait")
         region.wait_until(lambda: figures(group).terminating, "its predecessor is taken")
         minutes.append(figures(group))
         completed("zkboot-terminate", "Terminating:Wait")
-    assert not any(alarm.rings(minutes[:now]) for now in range(alarm.minutes, len(minutes) + 1))
+    assert not any(alarm.fires(minutes[:now]) for now in range(alarm.minutes, len(minutes) + 1))
 
 
-def figures(group: Group) -> Figures:
+def figures(group: Group) -> GroupMetrics:
     """Return the group's present figures, as AWS/AutoScaling publishes them."""
     states = [state.lifecycle_state.partition(":")[0] for state in list(group.asg.instance_states)]
-    return Figures(group.asg.desired_capacity, *(states.count(name) for name in ("InService", "Pending", "Terminating")))
+    return GroupMetrics(group.asg.desired_capacity, *(states.count(name) for name in ("InService", "Pending", "Terminating")))
 
 
 @pytest.mark.long
-def test_a_disk_fills(zk: Group, lines: Lines) -> None:
+def test_a_disk_fills(zk: Group, lines: MetricsReceiver) -> None:
     machine = zk.followers()[0]
     machine.power_cut()
     try:
@@ -219,5 +219,5 @@ def test_a_disk_fills(zk: Group, lines: Lines) -> None:
     machine.power_on()
     zk.wait_serving(3)
     zk.wait_until(lambda: lines.newest[machine.instance_id]["DiskUsed"] > 80, "its figures say so")
-    assert ALARMS["disk-filling"].rings(CLUSTER, [list(lines.newest.values())] * LONGEST)
+    assert ALARMS["disk-filling"].fires(CLUSTER, [list(lines.newest.values())] * LONGEST)
     machine.free_disk()

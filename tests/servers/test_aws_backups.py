@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from tests.lab import faults
-from tests.lab.aws import BUCKET, Node, in_pages_of, node
-from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET, Call
+from tests.lab.aws import BUCKET, AwsNode, open_aws_node, set_page_size
+from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET, ApiCall
 from zkboot.aws.backup_bucket import MIN_PART_BYTES, S3BackupStore
 from zkboot.errors import DamagedData, StaleState, UnknownFact
 from zkboot.settings.keys import Backup
@@ -19,20 +19,20 @@ KEY = f"{PREFIX}20261122T104700Z.tar.gz"
 
 
 @pytest.fixture(scope="module")
-def found() -> Iterator[Node]:
-    with node() as one:
+def found() -> Iterator[AwsNode]:
+    with open_aws_node() as one:
         yield one
 
 
-def backups(found: Node, **more: Any) -> S3BackupStore:
+def backups(found: AwsNode, **more: Any) -> S3BackupStore:
     return S3BackupStore(found.settings._replace(backup=Backup(prefix=PREFIX, bucket=BUCKET, **more)))
 
 
-def unfinished(found: Node) -> int:
+def unfinished(found: AwsNode) -> int:
     return len(found.region.client("s3").list_multipart_uploads(Bucket=BUCKET).get("Uploads", ()))
 
 
-def test_several_parts_arrive_as_they_were_sent(found: Node) -> None:
+def test_several_parts_arrive_as_they_were_sent(found: AwsNode) -> None:
     store, body = backups(found), os.urandom(MIN_PART_BYTES * 2 + 12_345)
     parts: list[int] = []
     store._s3_client.meta.events.register(
@@ -49,7 +49,7 @@ def test_several_parts_arrive_as_they_were_sent(found: Node) -> None:
     )
 
 
-def test_the_parts_of_any_size_are_few_enough_and_none_is_too_small(found: Node) -> None:
+def test_the_parts_of_any_size_are_few_enough_and_none_is_too_small(found: AwsNode) -> None:
     store = backups(found)
     for size in (0, 9000 * MIN_PART_BYTES, 9000 * MIN_PART_BYTES + 1, 100 << 30, 5 << 40):
         upload = store.upload(KEY, size)
@@ -57,35 +57,35 @@ def test_the_parts_of_any_size_are_few_enough_and_none_is_too_small(found: Node)
         upload.abort()
 
 
-def test_nothing_at_all_is_an_object_too(found: Node) -> None:
+def test_nothing_at_all_is_an_object_too(found: AwsNode) -> None:
     store = backups(found)
     store.upload(KEY, 0).complete()
     assert b"".join(store.read(KEY)) == b""
 
 
-def test_what_is_not_there(found: Node) -> None:
+def test_what_is_not_there(found: AwsNode) -> None:
     store = backups(found)
     assert store.get(f"{PREFIX}none") is None
     with pytest.raises(DamagedData, match=f"s3://{BUCKET}/{PREFIX}none does not exist, although its manifest does"):
         b"".join(store.read(f"{PREFIX}none"))
 
 
-def test_a_whole_backup_is_not_called_damaged_whatever_a_new_bucket_says(found: Node) -> None:
+def test_a_whole_backup_is_not_called_damaged_whatever_a_new_bucket_says(found: AwsNode) -> None:
     store = backups(found)
     store.upload(KEY, 0).complete()
-    with found.fault(faults.not_there_yet, "s3:GetObject"):
+    with found.fault(faults.answer_no_such_key, "s3:GetObject"):
         with pytest.raises(UnknownFact, match="S3 lists this object but cannot find it"):
             b"".join(store.read(KEY))
         with pytest.raises(UnknownFact, match="S3 lists this object"):
             store.get(KEY)
 
 
-def no_such_upload(fault: faults.Fault, call: Call, carry_out: Any) -> faults.Answer:
+def no_such_upload(fault: faults.Fault, call: ApiCall, carry_out: Any) -> faults.HttpResponse:
     """Answer like S3 for an aborted upload. moto closes the connection instead."""
     return faults.error_answer(call, "NoSuchUpload", "The specified upload does not exist.")
 
 
-def test_an_upload_that_another_has_aborted(found: Node) -> None:
+def test_an_upload_that_another_has_aborted(found: AwsNode) -> None:
     store = backups(found)
     upload = store.upload(KEY, 1)
     assert store.abort_unfinished(KEY) == 1 and unfinished(found) == 0
@@ -95,15 +95,15 @@ def test_an_upload_that_another_has_aborted(found: Node) -> None:
     upload.abort()  # a second abort is no error
 
 
-def completed_unheard(fault: faults.Fault, call: Call, carry_out: Any) -> faults.Answer:
+def completed_unheard(fault: faults.Fault, call: ApiCall, carry_out: Any) -> faults.HttpResponse:
     """Complete the upload but lose the answer. After that, S3 no longer knows the upload."""
     if fault.met > 1:
         return no_such_upload(fault, call, carry_out)
     carry_out()
-    raise faults.Dropped
+    raise faults.ConnectionDropped
 
 
-def test_an_archive_is_kept_where_the_answer_to_its_completion_was_lost(found: Node) -> None:
+def test_an_archive_is_kept_where_the_answer_to_its_completion_was_lost(found: AwsNode) -> None:
     store, body = backups(found), os.urandom(MIN_PART_BYTES + 7)
     upload = store.upload(KEY, len(body))
     upload.send(body)
@@ -113,10 +113,10 @@ def test_an_archive_is_kept_where_the_answer_to_its_completion_was_lost(found: N
     assert fault.met == 2 and b"".join(store.read(KEY)) == body
 
 
-def test_every_page_of_uploads_and_objects_is_read(found: Node) -> None:
+def test_every_page_of_uploads_and_objects_is_read(found: AwsNode) -> None:
     store = backups(found)
-    in_pages_of(store._s3_client, "ListMultipartUploads", "MaxUploads", 1)
-    in_pages_of(store._s3_client, "ListObjectsV2", "MaxKeys", 1)
+    set_page_size(store._s3_client, "ListMultipartUploads", "MaxUploads", 1)
+    set_page_size(store._s3_client, "ListObjectsV2", "MaxKeys", 1)
     names = [f"{PREFIX}20261122T10470{number}Z" for number in range(3)]
     for name in names:
         store.upload(KEY, 1)
@@ -125,14 +125,14 @@ def test_every_page_of_uploads_and_objects_is_read(found: Node) -> None:
     assert store.abort_unfinished(KEY) == 3 and unfinished(found) == 0
 
 
-def test_uploads_of_other_objects_go_on(found: Node) -> None:
+def test_uploads_of_other_objects_go_on(found: AwsNode) -> None:
     store = backups(found)
     other, _ = store.upload(f"{KEY}.asc", 1), store.upload(KEY, 1)
     assert store.abort_unfinished(KEY) == 1 and unfinished(found) == 1
     other.abort()
 
 
-def test_a_part_that_fails_is_told(found: Node) -> None:
+def test_a_part_that_fails_is_told(found: AwsNode) -> None:
     upload = backups(found).upload(KEY, 1)
     with found.fault(faults.deny, "s3:PutObject"), pytest.raises(UnknownFact, match=f"s3:PutObject on s3://{BUCKET}/{KEY}"):
         upload.send(bytes(MIN_PART_BYTES))
@@ -141,7 +141,7 @@ def test_a_part_that_fails_is_told(found: Node) -> None:
     assert unfinished(found) == 0
 
 
-def test_a_part_is_sent_again_when_the_service_fails_for_a_moment(found: Node) -> None:
+def test_a_part_is_sent_again_when_the_service_fails_for_a_moment(found: AwsNode) -> None:
     store = backups(found)
     upload = store.upload(KEY, 1)
     with found.fault(faults.unavailable, "s3:PutObject", times=1):
@@ -150,7 +150,7 @@ def test_a_part_is_sent_again_when_the_service_fails_for_a_moment(found: Node) -
     assert b"".join(store.read(KEY)) == bytes(MIN_PART_BYTES)
 
 
-def test_encryption_is_asked_for(found: Node) -> None:
+def test_encryption_is_asked_for(found: AwsNode) -> None:
     store = backups(found, sse="aws:kms", kms_key="alias/backups")
     store.upload(KEY, 1).complete()
     store.put(f"{PREFIX}mark", b"{}")
@@ -159,7 +159,7 @@ def test_encryption_is_asked_for(found: Node) -> None:
         assert (head["ServerSideEncryption"], head["SSEKMSKeyId"]) == ("aws:kms", "alias/backups")
 
 
-def test_a_profile_and_an_endpoint_for_backups_alone(found: Node, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_profile_and_an_endpoint_for_backups_alone(found: AwsNode, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     credentials = tmp_path / "credentials"
     credentials.write_text(f"[vault]\naws_access_key_id = {ADMIN_KEY}\naws_secret_access_key = {ADMIN_SECRET}\n")
     monkeypatch.setenv("AWS_SHARED_CREDENTIALS_FILE", str(credentials))
@@ -174,11 +174,11 @@ def test_a_profile_and_an_endpoint_for_backups_alone(found: Node, tmp_path: Path
 LOCKED = "Content-MD5 OR x-amz-checksum- HTTP header is required for Put Object requests with Object Lock parameters"
 
 
-def of_an_older_server(fault: faults.Fault, call: Call, carry_out: Any) -> faults.Answer:
+def of_an_older_server(fault: faults.Fault, call: ApiCall, carry_out: Any) -> faults.HttpResponse:
     return faults.error_answer(call, "NotImplemented", "A header you provided implies functionality that is not implemented")
 
 
-def of_a_locked_bucket(fault: faults.Fault, call: Call, carry_out: Any) -> faults.Answer:
+def of_a_locked_bucket(fault: faults.Fault, call: ApiCall, carry_out: Any) -> faults.HttpResponse:
     return faults.error_answer(call, "InvalidRequest", LOCKED)
 
 
@@ -186,7 +186,7 @@ def sends_content(environ: faults.Environ) -> bool:
     return environ["REQUEST_METHOD"] == "PUT" and not environ.get("HTTP_X_AMZ_COPY_SOURCE")
 
 
-def test_another_server_is_sent_the_oldest_checksum_which_a_locked_bucket_takes_too(found: Node) -> None:
+def test_another_server_is_sent_the_oldest_checksum_which_a_locked_bucket_takes_too(found: AwsNode) -> None:
     store = backups(found, endpoint=found.settings.aws.endpoint_url)
     with (
         found.fault(of_an_older_server, "s3:*") as newer,
@@ -204,11 +204,11 @@ def test_another_server_is_sent_the_oldest_checksum_which_a_locked_bucket_takes_
         store.delete(KEY)
 
 
-def in_an_archive_class(fault: faults.Fault, call: Call, carry_out: Any) -> faults.Answer:
+def in_an_archive_class(fault: faults.Fault, call: ApiCall, carry_out: Any) -> faults.HttpResponse:
     return faults.error_answer(call, "InvalidObjectState", "The operation is not valid for the object's storage class")
 
 
-def test_an_archive_that_a_rule_has_moved_to_glacier_is_no_lack_of_permission(found: Node) -> None:
+def test_an_archive_that_a_rule_has_moved_to_glacier_is_no_lack_of_permission(found: AwsNode) -> None:
     store = backups(found)
     store.put(KEY, b"")
     with (

@@ -6,9 +6,18 @@ from xml.etree import ElementTree
 import pytest
 
 from tests.lab import faults
-from tests.lab.aws import IDLE, REGION, Node, cut_short, garbled, in_pages_of, node, node_of
-from tests.lab.faults import Answer, Fault
-from tests.lab.iam import ACCOUNT, Call
+from tests.lab.aws import (
+    IDLE_COMMAND,
+    REGION,
+    AwsNode,
+    cut_connection_mid_body,
+    make_aws_node,
+    open_aws_node,
+    set_page_size,
+    truncate_body,
+)
+from tests.lab.faults import Fault, HttpResponse
+from tests.lab.iam import ACCOUNT, ApiCall
 from zkboot.aws import session
 from zkboot.aws.auto_scaling import AutoScalingGroupClient, create_metadata_client
 from zkboot.aws.imds import ImdsClient
@@ -17,20 +26,20 @@ from zkboot.model import Group, Instance
 
 
 @pytest.fixture(scope="module")
-def shared() -> Iterator[Node]:
-    with node(4, region=REGION) as found:
+def shared() -> Iterator[AwsNode]:
+    with open_aws_node(4, region=REGION) as found:
         yield found
 
 
 @pytest.fixture
-def found(shared: Node) -> Iterator[Node]:
+def found(shared: AwsNode) -> Iterator[AwsNode]:
     yield shared
     for fault in shared.region.gateway.faults:
         fault.end()
 
 
 @pytest.fixture
-def impatient(monkeypatch: pytest.MonkeyPatch, found: Node) -> AutoScalingGroupClient:
+def impatient(monkeypatch: pytest.MonkeyPatch, found: AwsNode) -> AutoScalingGroupClient:
     """Return the group, with clients that have short timeouts and make only one attempt."""
     monkeypatch.setattr(session, "READ_TIMEOUT_SECONDS", 2.0)
     monkeypatch.setattr(session, "MAX_ATTEMPTS", 1)
@@ -42,19 +51,19 @@ def impatient(monkeypatch: pytest.MonkeyPatch, found: Node) -> AutoScalingGroupC
 # --- the identity of this node
 
 
-def test_the_metadata_tell_who_this_node_is(found: Node) -> None:
+def test_the_metadata_tell_who_this_node_is(found: AwsNode) -> None:
     me = found.metadata.get_instance_identity()
     described = found.region.client("ec2").describe_instances(InstanceIds=[found.machine.instance_id])
     vpc = described["Reservations"][0]["Instances"][0]["VpcId"]
     assert me == (found.machine.instance_id, found.machine.address, found.machine.zone, (ACCOUNT, REGION, vpc, "zk"))
 
 
-def test_the_group_of_the_settings_wins_over_the_tag(found: Node) -> None:
-    other = node_of(found.region, found.group, found.machine, {"region": REGION, "group": "another"})
+def test_the_group_of_the_settings_wins_over_the_tag(found: AwsNode) -> None:
+    other = make_aws_node(found.region, found.group, found.machine, {"region": REGION, "group": "another"})
     assert other.metadata.get_instance_identity().scope.group == "another"
 
 
-def without_tags(found: Node, machine_id: str, monkeypatch: pytest.MonkeyPatch) -> ImdsClient:
+def without_tags(found: AwsNode, machine_id: str, monkeypatch: pytest.MonkeyPatch) -> ImdsClient:
     """Return the metadata of an instance whose tags are not available there."""
     service = found.region._imds[machine_id]
     tree = service.tree
@@ -62,13 +71,13 @@ def without_tags(found: Node, machine_id: str, monkeypatch: pytest.MonkeyPatch) 
     return create_metadata_client(found.settings)
 
 
-def test_without_tags_the_group_api_is_asked(found: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_without_tags_the_group_api_is_asked(found: AwsNode, monkeypatch: pytest.MonkeyPatch) -> None:
     metadata = without_tags(found, found.machine.instance_id, monkeypatch)
     assert metadata.read_tag("aws:autoscaling:groupName") is None
     assert metadata.get_instance_identity() == found.metadata.get_instance_identity()
 
 
-def test_without_tags_and_group_api_the_group_is_unknown(found: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_without_tags_and_group_api_the_group_is_unknown(found: AwsNode, monkeypatch: pytest.MonkeyPatch) -> None:
     without_tags(found, found.machine.instance_id, monkeypatch)
     with pytest.raises(UnknownFact, match=r"allow tags in its metadata, or set aws\.group"):
         ImdsClient(found.settings.aws.metadata_endpoint).get_instance_identity()
@@ -80,7 +89,7 @@ def test_without_tags_and_group_api_the_group_is_unknown(found: Node, monkeypatc
 # --- describe
 
 
-def test_the_group_and_its_instances(found: Node) -> None:
+def test_the_group_and_its_instances(found: AwsNode) -> None:
     group = found.autoscaling.describe_group(frozenset())
     assert group.desired == 4
     assert group.lists_me
@@ -95,19 +104,19 @@ def test_the_group_and_its_instances(found: Node) -> None:
     assert group.date > 1e9, "EC2's clock"
 
 
-def test_one_call_to_ec2_names_all(found: Node) -> None:
+def test_one_call_to_ec2_names_all(found: AwsNode) -> None:
     before = found.calls("ec2:DescribeInstances")
     found.autoscaling.describe_group(frozenset({"i-0123456789abcdef0", found.machine.instance_id}))
     assert found.calls("ec2:DescribeInstances") - before == 1
 
 
-def test_instances_that_ec2_does_not_know_are_missing(found: Node) -> None:
+def test_instances_that_ec2_does_not_know_are_missing(found: AwsNode) -> None:
     group = found.autoscaling.describe_group(frozenset({"i-0123456789abcdef0"}))
     assert "i-0123456789abcdef0" not in group.instances
     assert group.instances.keys() == {machine.instance_id for machine in found.group.living}
 
 
-def test_an_instance_outside_the_group_is_told_where_asked_for(found: Node) -> None:
+def test_an_instance_outside_the_group_is_told_where_asked_for(found: AwsNode) -> None:
     ec2 = found.region.client("ec2")
     own = ec2.describe_instances(InstanceIds=[found.machine.instance_id])["Reservations"][0]["Instances"][0]
     launched = ec2.run_instances(ImageId=own["ImageId"], SubnetId=own["SubnetId"], MinCount=2, MaxCount=2)["Instances"]
@@ -119,7 +128,7 @@ def test_an_instance_outside_the_group_is_told_where_asked_for(found: Node) -> N
         assert (told.address, told.lifecycle, told.state) == (instance["PrivateIpAddress"], "", "running")
 
 
-def test_a_terminated_instance_is_told_as_long_as_ec2_lists_it(found: Node) -> None:
+def test_a_terminated_instance_is_told_as_long_as_ec2_lists_it(found: AwsNode) -> None:
     machine = found.group.living[-1]
     found.autoscaling.complete_hook("zkboot-launch", machine.instance_id)
     found.region.wait_until(lambda: found.region.lifecycle(machine) == "InService", "the group checks its health")
@@ -134,15 +143,15 @@ def test_a_terminated_instance_is_told_as_long_as_ec2_lists_it(found: Node) -> N
     assert (told.state, told.lifecycle) == ("terminated", "")
 
 
-def test_instances_of_every_page(found: Node, impatient: AutoScalingGroupClient) -> None:
-    in_pages_of(impatient._clients.get_client("ec2"), "DescribeInstances", "MaxResults", 1)
+def test_instances_of_every_page(found: AwsNode, impatient: AutoScalingGroupClient) -> None:
+    set_page_size(impatient._clients.get_client("ec2"), "DescribeInstances", "MaxResults", 1)
     before = found.calls("ec2:DescribeInstances")
     group = impatient.describe_group(frozenset())
     assert found.calls("ec2:DescribeInstances") - before >= 4
     assert group._replace(date=0) == found.autoscaling.describe_group(frozenset())._replace(date=0)
 
 
-def test_what_the_group_has_and_ec2_does_not_know_yet_is_pending(found: Node) -> None:
+def test_what_the_group_has_and_ec2_does_not_know_yet_is_pending(found: AwsNode) -> None:
     other = found.group.living[1]
     group = described_without(found, other.instance_id)
     instance = group.instances[other.instance_id]
@@ -151,16 +160,16 @@ def test_what_the_group_has_and_ec2_does_not_know_yet_is_pending(found: Node) ->
     assert group.lists_me
 
 
-def test_an_answer_without_this_node_says_so(found: Node) -> None:
+def test_an_answer_without_this_node_says_so(found: AwsNode) -> None:
     group = described_without(found, found.machine.instance_id)
     assert not group.lists_me
     assert group.instances[found.machine.instance_id].state == "pending"
 
 
-def described_without(found: Node, instance_id: str) -> Group:
+def described_without(found: AwsNode, instance_id: str) -> Group:
     """Return the group while EC2, which is eventually consistent, does not know one instance."""
 
-    def hide(fault: Fault, call: Call, carry_out: Callable[[], Answer]) -> Answer:
+    def hide(fault: Fault, call: ApiCall, carry_out: Callable[[], HttpResponse]) -> HttpResponse:
         answer = carry_out()
         document = ElementTree.fromstring(answer.body)
         space = document.tag.partition("}")[0] + "}"
@@ -169,13 +178,13 @@ def described_without(found: Node, instance_id: str) -> Group:
         [hidden] = [r for r in reservations if instance_id in [e.text for e in r.iter(f"{space}instanceId")]]
         reservations.remove(hidden)
         headers = [(name, value) for name, value in answer.headers if name.lower() != "content-length"]
-        return Answer(answer.status, headers, ElementTree.tostring(document))
+        return HttpResponse(answer.status, headers, ElementTree.tostring(document))
 
     with found.fault(hide, "ec2:DescribeInstances"):
         return found.autoscaling.describe_group(frozenset())
 
 
-def test_a_disrupted_zone_leaves_the_instances_of_the_others_known(found: Node) -> None:
+def test_a_disrupted_zone_leaves_the_instances_of_the_others_known(found: AwsNode) -> None:
     """EC2's answer leaves some instances out.
 
     It says nothing about instances in the zone, nor about an instance that EC2 does not know: neither that they run nor that they
@@ -183,7 +192,7 @@ def test_a_disrupted_zone_leaves_the_instances_of_the_others_known(found: Node) 
     """
     lost = next(machine for machine in found.group.living if machine.zone != found.machine.zone)
     before, gone = found.autoscaling.describe_group(frozenset()), "i-0123456789abcdef0"
-    with found.fault(faults.disruption({lost.instance_id}), "ec2:DescribeInstances"):
+    with found.fault(faults.zone_disruption({lost.instance_id}), "ec2:DescribeInstances"):
         group = found.autoscaling.describe_group(frozenset({gone}))
     there = before.instances[lost.instance_id]
     unknown = {lost.instance_id: there._replace(address="", state="unknown"), gone: Instance(gone, "", "", "unknown", "")}
@@ -191,14 +200,14 @@ def test_a_disrupted_zone_leaves_the_instances_of_the_others_known(found: Node) 
     assert (group.desired, group.lists_me) == (before.desired, False), "what an answer does not name is not gone"
 
 
-def test_in_the_disrupted_zone_itself_the_group_is_unknown(found: Node) -> None:
-    found.fault(faults.disruption({found.machine.instance_id}), "ec2:DescribeInstances")
+def test_in_the_disrupted_zone_itself_the_group_is_unknown(found: AwsNode) -> None:
+    found.fault(faults.zone_disruption({found.machine.instance_id}), "ec2:DescribeInstances")
     with pytest.raises(UnknownFact, match=r"ec2:DescribeInstances on .*this is an error of AWS"):
         found.autoscaling.describe_group(frozenset())
 
 
-def test_a_group_that_does_not_exist_is_unknown(found: Node) -> None:
-    other = node_of(found.region, found.group, found.machine, {"region": REGION, "group": "another"})
+def test_a_group_that_does_not_exist_is_unknown(found: AwsNode) -> None:
+    other = make_aws_node(found.region, found.group, found.machine, {"region": REGION, "group": "another"})
     with pytest.raises(UnknownFact, match=r"no Auto Scaling group another in eu-west-1: correct aws\.group or aws\.region"):
         other.autoscaling.describe_group(frozenset())
 
@@ -206,10 +215,10 @@ def test_a_group_that_does_not_exist_is_unknown(found: Node) -> None:
 # --- hooks and activities
 
 
-def test_a_hook_is_kept_waiting_and_completed(found: Node) -> None:
+def test_a_hook_is_kept_waiting_and_completed(found: AwsNode) -> None:
     controller = found.region.autoscaling
     machine = found.group.living[2]
-    mine = node_of(found.region, found.group, machine, {"region": REGION})
+    mine = make_aws_node(found.region, found.group, machine, {"region": REGION})
     mine.autoscaling.send_hook_heartbeat("zkboot-launch")
     assert controller.remaining(machine.instance_id, "zkboot-launch") > 0
     mine.autoscaling.complete_hook("zkboot-launch")
@@ -217,15 +226,15 @@ def test_a_hook_is_kept_waiting_and_completed(found: Node) -> None:
     assert found.autoscaling.describe_group(frozenset()).instances[machine.instance_id].lifecycle == "InService"
 
 
-def test_what_the_group_has_in_service_and_ec2_does_not_know_is_missing(found: Node) -> None:
+def test_what_the_group_has_in_service_and_ec2_does_not_know_is_missing(found: AwsNode) -> None:
     """If health checks are suspended, the group keeps a terminated instance for longer than EC2 remembers it."""
     machine = found.group.living[3]
-    node_of(found.region, found.group, machine, {"region": REGION}).autoscaling.complete_hook("zkboot-launch")
+    make_aws_node(found.region, found.group, machine, {"region": REGION}).autoscaling.complete_hook("zkboot-launch")
     found.region.wait_until(lambda: found.region.lifecycle(machine) == "InService", "the instance is in service")
     assert machine.instance_id not in described_without(found, machine.instance_id).instances
 
 
-def test_how_long_a_hook_keeps_this_instance(found: Node) -> None:
+def test_how_long_a_hook_keeps_this_instance(found: AwsNode) -> None:
     """AWS's rule: the group's hooks have a timeout of one hour, and 100 such timeouts are more than 48 hours."""
     wait = found.autoscaling.get_hook_wait_period("zkboot-launch")
     assert wait is not None and wait.ends_at - wait.started_at == 172_800
@@ -234,18 +243,18 @@ def test_how_long_a_hook_keeps_this_instance(found: Node) -> None:
     assert found.autoscaling.get_hook_wait_period("another") is None
 
 
-def test_no_hook_waiting_is_no_error(found: Node) -> None:
+def test_no_hook_waiting_is_no_error(found: AwsNode) -> None:
     found.autoscaling.complete_hook("zkboot-terminate")
     found.autoscaling.send_hook_heartbeat("zkboot-terminate")
 
 
-def test_any_other_refusal_of_a_hook_is_unknown(found: Node) -> None:
-    other = node_of(found.region, found.group, found.machine, {"region": REGION, "group": "another"})
+def test_any_other_refusal_of_a_hook_is_unknown(found: AwsNode) -> None:
+    other = make_aws_node(found.region, found.group, found.machine, {"region": REGION, "group": "another"})
     with pytest.raises(UnknownFact, match=r"autoscaling:CompleteLifecycleAction on the hook zkboot-launch of another: "):
         other.autoscaling.complete_hook("zkboot-launch")
 
 
-def test_the_newest_reason_for_a_missing_instance(found: Node) -> None:
+def test_the_newest_reason_for_a_missing_instance(found: AwsNode) -> None:
     assert found.autoscaling.get_launch_failure_reason() == ""
     found.region.no_capacity("a", "b", "c")
     found.group.scale(5)
@@ -278,12 +287,12 @@ READING = ("autoscaling:DescribeAutoScalingGroups", "ec2:DescribeInstances", "au
         (faults.throttle, "AWS limits the rate of calls"),
         (faults.unavailable, "this is an error of AWS"),
         (faults.hang, "check name resolution, routes"),
-        (faults.refuse, "check name resolution, routes"),
+        (faults.drop_connection, "check name resolution, routes"),
     ],
     ids=["denied", "throttled", "503", "silent", "refused"],
 )
 def test_what_is_not_answered_is_unknown(
-    found: Node, impatient: AutoScalingGroupClient, action: str, effect: faults.Effect, says: str
+    found: AwsNode, impatient: AutoScalingGroupClient, action: str, effect: faults.FaultEffect, says: str
 ) -> None:
     found.fault(effect, action)
     with pytest.raises(UnknownFact, match=f"{action} on .*{says.format(action=action)}"):
@@ -291,14 +300,16 @@ def test_what_is_not_answered_is_unknown(
 
 
 @pytest.mark.parametrize("action", READING)
-@pytest.mark.parametrize("effect", [cut_short, garbled])
-def test_half_an_answer_is_unknown(found: Node, impatient: AutoScalingGroupClient, action: str, effect: faults.Effect) -> None:
+@pytest.mark.parametrize("effect", [cut_connection_mid_body, truncate_body])
+def test_half_an_answer_is_unknown(
+    found: AwsNode, impatient: AutoScalingGroupClient, action: str, effect: faults.FaultEffect
+) -> None:
     found.fault(effect, action)
     with pytest.raises(UnknownFact, match=action):
         CALLS[action](impatient)
 
 
-def test_no_request_names_more_instances_than_ec2_takes(found: Node) -> None:
+def test_no_request_names_more_instances_than_ec2_takes(found: AwsNode) -> None:
     """Each request also names this node's own instance, which shows whether the answer can be used."""
     asked: list[list[str]] = []
 
@@ -316,16 +327,16 @@ def test_no_request_names_more_instances_than_ec2_takes(found: Node) -> None:
     assert group.lists_me and not strangers & group.instances.keys()
 
 
-def test_the_group_knows_how_many_zones_its_subnets_span(found: Node) -> None:
+def test_the_group_knows_how_many_zones_its_subnets_span(found: AwsNode) -> None:
     assert found.autoscaling.describe_group(frozenset()).zone_count == 3
 
 
-def test_an_observer_ends_the_launch_of_a_voter(found: Node) -> None:
+def test_an_observer_ends_the_launch_of_a_voter(found: AwsNode) -> None:
     """It may be the only instance that lives."""
     region = found.region
-    far = region.group(1, name="zk.observers", cluster=found.settings.cluster, command=IDLE)
+    far = region.group(1, name="zk.observers", cluster=found.settings.cluster, command=IDLE_COMMAND)
     (machine,) = region.wait_until(lambda: far.living, "the observer is launched")
-    observer = node_of(region, far, machine, {"region": REGION, "group": "zk"}).autoscaling
+    observer = make_aws_node(region, far, machine, {"region": REGION, "group": "zk"}).autoscaling
     voter = next(one for one in found.group.living if region.lifecycle(one) == "Pending:Wait")
     assert observer.describe_group(frozenset()).observers == {machine.instance_id}
     assert observer.abandon_hook("zkboot-launch", voter.instance_id) and observer.complete_hook("zkboot-launch")

@@ -5,9 +5,9 @@ from string import Template
 import pytest
 from moto.iam.models import iam_backends
 
-from tests.lab.aws import node
+from tests.lab.aws import open_aws_node
 from tests.lab.iam import ACCOUNT, PARTITION
-from tests.lab.region import NAMES_POLICY
+from tests.lab.region import DNS_POLICY_TEMPLATE
 from zkboot.aws.route53 import Route53MemberNames
 from zkboot.errors import UnknownFact
 from zkboot.settings.keys import Dns
@@ -17,7 +17,7 @@ CHANGE = "route53:ChangeResourceRecordSets"
 
 
 def test_the_names_follow_the_members_and_others_names_stay() -> None:
-    with node(region="eu-west-1") as found:
+    with open_aws_node(region="eu-west-1") as found:
         admin = found.region.client("route53")
         zone = admin.create_hosted_zone(Name="orders.internal", CallerReference="one")["HostedZone"]["Id"].rpartition("/")[2]
         others = {"www.orders.internal", "zk-web.orders.internal", "a.zk.orders.internal"}
@@ -35,7 +35,7 @@ def test_the_names_follow_the_members_and_others_names_stay() -> None:
         with pytest.raises(UnknownFact, match="route53:ListResourceRecordSets"):
             names.update_records({1: "10.0.1.4"}, frozenset({1}))
         words = {"partition": PARTITION, "zone": zone, "name": NAME, "each": "zk-*.orders.internal"}
-        policy = Template(NAMES_POLICY.read_text()).substitute(words)
+        policy = Template(DNS_POLICY_TEMPLATE.read_text()).substitute(words)
         iam_backends[ACCOUNT][PARTITION].put_role_policy(f"zkboot-{found.group.plan.key}", "names", policy)
 
         first = {1: "10.0.1.4", 2: "10.0.2.4", 12: "10.0.3.4"}

@@ -8,9 +8,9 @@ import pytest
 from botocore.exceptions import ClientError
 
 from tests.lab import laptop, vault
-from tests.lab.aws import BUCKET, REGION, Node, in_pages_of, node
+from tests.lab.aws import BUCKET, REGION, AwsNode, open_aws_node, set_page_size
 from tests.lab.iam import ACCOUNT, OTHER_ADMIN_KEY
-from tests.lab.vault import VAULT
+from tests.lab.vault import VAULT_BUCKET
 from zkboot.aws import backup_locations
 from zkboot.aws.backup_bucket import S3BackupStore
 from zkboot.backup.backup_location import BackupLocation, parse_location
@@ -20,24 +20,24 @@ from zkboot.errors import AccessDenied, DamagedData, UsageError, ZkbootError
 from zkboot.restore import leftover_backups
 from zkboot.settings.keys import Backup, Settings
 
-ROLE = vault.role(REGION)
+ROLE = vault.node_role_arn(REGION)
 
 
 @pytest.fixture(scope="module")
-def found() -> Iterator[Node]:
-    with node() as one:
-        vault.make(one.region)
-        vault.admit(one.region, [ROLE])
-        vault.grant(one.region, ROLE, vault.copying())
+def found() -> Iterator[AwsNode]:
+    with open_aws_node() as one:
+        vault.create_locked_bucket(one.region)
+        vault.put_vault_policy(one.region, [ROLE])
+        vault.grant_to_role(one.region, ROLE, vault.copy_statements())
         yield one
 
 
-def under(found: Node, name: str, **more: Any) -> Settings:
+def under(found: AwsNode, name: str, **more: Any) -> Settings:
     return found.settings._replace(backup=Backup(**{"prefix": f"backups/zk/{name}/", "bucket": BUCKET, **more}))
 
 
-def test_the_bucket_as_it_was(found: Node) -> None:
-    settings = under(found, "was", bucket=VAULT)
+def test_the_bucket_as_it_was(found: AwsNode) -> None:
+    settings = under(found, "was", bucket=VAULT_BUCKET)
     store, prefix = S3BackupStore(settings), settings.backup.prefix
     for name in ("changed", "deleted", "deleted before", "kept"):
         store.put(prefix + name, b"first")
@@ -51,7 +51,7 @@ def test_the_bucket_as_it_was(found: Node) -> None:
     store.delete(f"{prefix}deleted")
 
     as_of = backup_locations.PointInTimeBucketReader(settings, then)
-    in_pages_of(as_of._s3_client, "ListObjectVersions", "MaxKeys", 2)
+    set_page_size(as_of._s3_client, "ListObjectVersions", "MaxKeys", 2)
     assert as_of.get(f"{prefix}changed") == b"second" and as_of.get(f"{prefix}added") is None
     assert b"".join(as_of.read(f"{prefix}deleted")) == b"first"
     assert {prefix + name for name in ("changed", "deleted", "kept")} <= as_of.list(prefix).objects.keys()
@@ -63,8 +63,8 @@ def test_the_bucket_as_it_was(found: Node) -> None:
         backup_locations.PointInTimeBucketReader(settings, then + 3600).list(prefix)
 
 
-def test_an_object_that_is_too_large_is_damaged(found: Node, monkeypatch: pytest.MonkeyPatch) -> None:
-    settings, key = under(found, "large", bucket=VAULT), "backups/zk/large/20261122T104700Z.manifest.json"
+def test_an_object_that_is_too_large_is_damaged(found: AwsNode, monkeypatch: pytest.MonkeyPatch) -> None:
+    settings, key = under(found, "large", bucket=VAULT_BUCKET), "backups/zk/large/20261122T104700Z.manifest.json"
     store = S3BackupStore(settings)
     store.put(key, bytes(101))
     written = store.list(key).objects[key]
@@ -75,26 +75,28 @@ def test_an_object_that_is_too_large_is_damaged(found: Node, monkeypatch: pytest
             reader.get(key)
 
 
-def test_a_place_is_not_changed_even_by_a_writer(found: Node) -> None:
-    store = backup_locations.open_read_only_repository(under(found, "read"), BackupLocation(VAULT, "backups/zk/read/")).store
+def test_a_place_is_not_changed_even_by_a_writer(found: AwsNode) -> None:
+    store = backup_locations.open_read_only_repository(
+        under(found, "read"), BackupLocation(VAULT_BUCKET, "backups/zk/read/")
+    ).store
     assert isinstance(store, ReadOnlyStore) and not store.list("backups/zk/read/").objects
     with pytest.raises(ZkbootError, match="changes nothing"):
         store.put("backups/zk/read/a", b"")
 
 
-def test_hidden_backups_and_copies_are_traces(found: Node) -> None:
-    settings = under(found, "traces", copy_bucket=VAULT)
+def test_hidden_backups_and_copies_are_traces(found: AwsNode) -> None:
+    settings = under(found, "traces", copy_bucket=VAULT_BUCKET)
     first, second, key = S3BackupStore(settings), S3BackupStore.for_copy_bucket(settings), "backups/zk/traces/a"
     assert (
         second is not None
         and leftover_backups.describe_leftover_backups(backup_locations.open_cluster_buckets(settings), settings) == ""
     )
     second.put(key, b"")
-    assert f"add `--from s3://{VAULT}/backups/zk/traces/`" in leftover_backups.describe_leftover_backups(
+    assert f"add `--from s3://{VAULT_BUCKET}/backups/zk/traces/`" in leftover_backups.describe_leftover_backups(
         backup_locations.open_cluster_buckets(settings), settings
     )
     second.delete(key)
-    assert f"add `--from s3://{VAULT}/backups/zk/traces/ --as-of TIME`" in leftover_backups.describe_leftover_backups(
+    assert f"add `--from s3://{VAULT_BUCKET}/backups/zk/traces/ --as-of TIME`" in leftover_backups.describe_leftover_backups(
         backup_locations.open_cluster_buckets(settings), settings
     )
     first.put(key, b"")
@@ -106,25 +108,27 @@ def test_hidden_backups_and_copies_are_traces(found: Node) -> None:
         leftover_backups.describe_leftover_backups(backup_locations.open_cluster_buckets(settings), settings)
 
 
-def test_a_bucket_of_that_name_in_another_account_gets_nothing(found: Node) -> None:
+def test_a_bucket_of_that_name_in_another_account_gets_nothing(found: AwsNode) -> None:
     """Its new owner lets everybody write."""
     stranger, name = found.region.client("s3", "us-east-1", OTHER_ADMIN_KEY), "taken-over"
     stranger.create_bucket(Bucket=name)
     everything = {"Effect": "Allow", "Action": "s3:*", "Resource": f"arn:aws:s3:::{name}/*"}
     stranger.put_bucket_policy(Bucket=name, Policy=json.dumps({"Statement": [everything | {"Principal": "*"}]}))
     store = S3BackupStore(under(found, "owner", bucket=name))
-    vault.grant(found.region, ROLE, [*vault.copying(), everything])
+    vault.grant_to_role(found.region, ROLE, [*vault.copy_statements(), everything])
     store.put("a", b"")
-    vault.grant(
-        found.region, ROLE, [*vault.copying(), everything, *vault.statements("policies/owner", bucket=name, owner=ACCOUNT)]
+    vault.grant_to_role(
+        found.region,
+        ROLE,
+        [*vault.copy_statements(), everything, *vault.render_statements("policies/owner", bucket=name, owner=ACCOUNT)],
     )
     with pytest.raises(AccessDenied):
         store.put("a", b"")
 
 
-def test_the_administrator_of_the_writers_account_is_a_stranger_to_the_copy(found: Node) -> None:
+def test_the_administrator_of_the_writers_account_is_a_stranger_to_the_copy(found: AwsNode) -> None:
     with pytest.raises(ClientError, match="AccessDenied"):
-        found.region.client("s3").list_objects_v2(Bucket=VAULT, Prefix="backups/zk/")
+        found.region.client("s3").list_objects_v2(Bucket=VAULT_BUCKET, Prefix="backups/zk/")
 
 
 @pytest.mark.parametrize("place", [BackupLocation("a.b-c", "backups/x/"), BackupLocation("abc", "x@1-", 1795344420)])
@@ -155,5 +159,5 @@ def test_what_is_no_place(text: str) -> None:
 )
 def test_wrong_flags_are_refused_before_any_call(typed: str, said: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("ZKBOOT_CONFIG", raising=False)
-    done = laptop.zkboot(*typed.split(), "--region", REGION, cluster="")
+    done = laptop.run_zkboot_cli(*typed.split(), "--region", REGION, cluster="")
     assert done.code == 2 and said in done.err, done

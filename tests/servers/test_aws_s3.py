@@ -7,16 +7,25 @@ from typing import Any
 import pytest
 
 from tests.lab import faults
-from tests.lab.aws import BUCKET, CLUSTER, Node, cut_short, garbled, in_pages_of, node, settings_of
-from tests.lab.region import Metadata
+from tests.lab.aws import (
+    BUCKET,
+    CLUSTER,
+    AwsNode,
+    cut_connection_mid_body,
+    make_settings,
+    open_aws_node,
+    set_page_size,
+    truncate_body,
+)
+from tests.lab.region import MetadataSource
 from zkboot.aws import credentials, session
 from zkboot.aws.s3_store import S3Store
 from zkboot.errors import StaleState, UnknownFact
 
 
 @pytest.fixture(scope="module")
-def shared() -> Iterator[Node]:
-    with node(region="eu-west-1") as found:
+def shared() -> Iterator[AwsNode]:
+    with open_aws_node(region="eu-west-1") as found:
         yield found
 
 
@@ -24,7 +33,7 @@ def shared() -> Iterator[Node]:
 class Bench:
     """The shared node, and a prefix that only this test uses."""
 
-    node: Node
+    node: AwsNode
     prefix: str
 
     @property
@@ -48,7 +57,7 @@ class Bench:
 
 
 @pytest.fixture
-def bench(shared: Node, request: pytest.FixtureRequest) -> Iterator[Bench]:
+def bench(shared: AwsNode, request: pytest.FixtureRequest) -> Iterator[Bench]:
     name = "".join(c if c.isalnum() else "-" for c in request.node.name)
     yield Bench(shared, f"control/{CLUSTER}/{name}/")
     for fault in shared.region.gateway.faults:
@@ -64,7 +73,7 @@ def impatient(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     yield
 
 
-def anew(found: Node, **changes: str) -> S3Store:
+def anew(found: AwsNode, **changes: str) -> S3Store:
     """Return a store with new clients and the same settings, except for `changes`."""
     settings = found.settings._replace(aws=found.settings.aws._replace(**changes))
     credentials.clear_credentials_cache()
@@ -107,7 +116,7 @@ def test_an_object_that_is_gone_is_not_replaced(bench: Bench) -> None:
 
 def test_an_object_that_is_listed_is_not_absent_whatever_a_new_bucket_says(bench: Bench) -> None:
     bench.store.put(bench.key, b"one", None)
-    with bench.node.fault(faults.not_there_yet, "s3:GetObject"):
+    with bench.node.fault(faults.answer_no_such_key, "s3:GetObject"):
         with pytest.raises(UnknownFact, match="S3 lists this object but cannot find it"):
             bench.store.get(bench.key)
         assert bench.store.get(bench.key.removesuffix(".json")) is None, "another's name goes on where this one ends"
@@ -115,7 +124,7 @@ def test_an_object_that_is_listed_is_not_absent_whatever_a_new_bucket_says(bench
 
 def test_an_object_that_is_written_between_the_answer_and_the_listing_is_read(bench: Bench) -> None:
     bench.store.put(bench.key, b"one", None)
-    fault = bench.node.fault(faults.not_there_yet, "s3:GetObject", times=1)
+    fault = bench.node.fault(faults.answer_no_such_key, "s3:GetObject", times=1)
     found = bench.store.get(bench.key)
     assert found is not None and (found.body, fault.met) == (b"one", 1)
 
@@ -150,7 +159,7 @@ def test_a_listing_has_every_page(bench: Bench) -> None:
         for number in range(7)
     }
     store = anew(bench.node)
-    in_pages_of(store._s3_client, "ListObjectsV2", "MaxKeys", 3)
+    set_page_size(store._s3_client, "ListObjectsV2", "MaxKeys", 3)
     before = bench.node.calls("s3:ListBucket")
     assert {entry.key: entry.etag for entry in store.list(bench.prefix)} == etags
     assert bench.node.calls("s3:ListBucket") - before == 3
@@ -164,7 +173,7 @@ def test_a_page_that_fails_makes_the_listing_unknown(bench: Bench) -> None:
     for number in range(4):
         bench.store.put(f"{bench.prefix}{number}.json", b"", None)
     store = anew(bench.node)
-    in_pages_of(store._s3_client, "ListObjectsV2", "MaxKeys", 3)
+    set_page_size(store._s3_client, "ListObjectsV2", "MaxKeys", 3)
     second_page = faults.Fault(
         faults.deny, (), "s3:ListBucket", only=lambda environ: "continuation-token" in environ["QUERY_STRING"]
     )
@@ -253,18 +262,18 @@ def test_no_answer_is_unknown(bench: Bench, impatient: None, action: str) -> Non
 
 @pytest.mark.parametrize("action", CALLS)
 def test_a_refused_connection_is_unknown(bench: Bench, impatient: None, action: str) -> None:
-    bench.node.fault(faults.refuse, action)
+    bench.node.fault(faults.drop_connection, action)
     with pytest.raises(UnknownFact, match=rf"{action} on .*check name resolution, routes"):
         CALLS[action](bench.anew())
 
 
 @pytest.mark.parametrize("action", READING)
-@pytest.mark.parametrize("effect", [cut_short, garbled])
-def test_half_an_answer_is_unknown(bench: Bench, impatient: None, action: str, effect: faults.Effect) -> None:
+@pytest.mark.parametrize("effect", [cut_connection_mid_body, truncate_body])
+def test_half_an_answer_is_unknown(bench: Bench, impatient: None, action: str, effect: faults.FaultEffect) -> None:
     bench.store.put(bench.key, b'{"a": "whole body"}', None)
     bench.store.create_secret(bench.parameter, "a whole secret")
     bench.node.fault(effect, action)
-    if effect is garbled and action == "s3:GetObject":
+    if effect is truncate_body and action == "s3:GetObject":
         return  # a shorter body looks like a complete one here; zkboot checks a document when it parses it
     with pytest.raises(UnknownFact, match=action):
         CALLS[action](bench.anew())
@@ -326,11 +335,11 @@ def test_without_credentials_the_message_says_what_to_do(bench: Bench, monkeypat
 
 
 def test_a_role_that_comes_to_the_metadata_later_is_found(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
-    whole = Metadata.__call__
+    whole = MetadataSource.__call__
     store = anew(bench.node)
     with monkeypatch.context() as patch:
         patch.setattr(
-            Metadata, "__call__", lambda self: {path: text for path, text in whole(self).items() if "/iam/" not in path}
+            MetadataSource, "__call__", lambda self: {path: text for path, text in whole(self).items() if "/iam/" not in path}
         )
         for ask in (lambda: store.get(bench.key), lambda: store.get_secret(bench.parameter)):
             with pytest.raises(UnknownFact, match=r"Unable to locate credentials; attach the instance role"):
@@ -351,7 +360,7 @@ def test_the_region_is_asked_for_where_it_is_not_set(bench: Bench) -> None:
 
 
 def test_a_region_that_cannot_be_learned_is_unknown() -> None:
-    store = S3Store(settings_of("http://127.0.0.1:9", "http://127.0.0.1:9"))
+    store = S3Store(make_settings("http://127.0.0.1:9", "http://127.0.0.1:9"))
     with pytest.raises(UnknownFact, match=r"the instance metadata .* gave no answer: .*Connection refused"):
         store.get("a")
 

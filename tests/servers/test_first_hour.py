@@ -8,7 +8,7 @@ from threading import Thread
 import pytest
 
 from tests.lab.ensemble import client
-from tests.lab.servers import DEADLINE, Machine, machines, new_address, wait_for
+from tests.lab.servers import TIMEOUT_SECONDS, Machine, new_address, open_machines, wait_for
 from zkboot.host import localhost
 from zkboot.monitoring import metrics_collector
 from zkboot.zookeeper.protocol import four_letter_words
@@ -19,7 +19,7 @@ LIMIT = 5  # connections from one address
 
 @pytest.fixture(scope="module")
 def machine(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
-    with machines(tmp_path_factory.mktemp("machines"), 1, max_client_cnxns=LIMIT) as (machine,):
+    with open_machines(tmp_path_factory.mktemp("machines"), 1, max_client_cnxns=LIMIT) as (machine,):
         machine.create()
         yield machine
 
@@ -40,7 +40,7 @@ def test_the_server_answers_at_localhost_too(machine: Machine) -> None:
     assert endpoint == (machine.address, PORT)
     Thread(target=asyncio.run, args=[localhost.forward_loopback_to_server(*endpoint, (here,))], daemon=True).start()
     assert b"Mode: leader" in wait_for("an answer at localhost", lambda: said(here))
-    with client(here, DEADLINE, PORT) as zk:
+    with client(here, TIMEOUT_SECONDS, PORT) as zk:
         zk.create("/large", b"x" * 900_000)
         assert zk.get("/large")[0] == b"x" * 900_000
 
@@ -51,7 +51,7 @@ def test_a_server_that_listens_at_localhost_itself_keeps_it(machine: Machine) ->
 
 
 def test_a_session_that_begins_and_ends_leaves_no_line_in_the_log(machine: Machine) -> None:
-    with client(machine.address, DEADLINE, PORT, auth_data=[("digest", "user:password")]) as zk:
+    with client(machine.address, TIMEOUT_SECONDS, PORT, auth_data=[("digest", "user:password")]) as zk:
         session = f"{zk.client_id[0]:x}"
     assert session not in machine.log() and "auth packet" not in machine.log()
 

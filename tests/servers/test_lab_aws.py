@@ -87,7 +87,7 @@ def test_metadata_can_be_down(region: Region, machine: Machine) -> None:
     region.metadata_outage(machine)
     with pytest.raises((http.client.HTTPException, OSError)):
         told(machine, "/latest/meta-data/instance-id")
-    region.metadata_back(machine)
+    region.end_metadata_outage(machine)
     assert told(machine, "/latest/meta-data/instance-id")[0] == 200
 
 

@@ -12,7 +12,7 @@ import pytest
 
 from tests.lab import processes
 from tests.lab.group import Group
-from tests.lab.isolation import isolated
+from tests.lab.isolation import is_isolated
 from tests.lab.machines import CHECKOUT, Machine
 from tests.lab.network import Loopback, Namespaces, Network
 from tests.lab.region import BUCKET, Region
@@ -70,7 +70,7 @@ def test_a_failed_wait_names_a_machine_that_is_just_being_switched_on(region: Re
     power_on, told = Machine.power_on, list[str]()
 
     def told_before(machine: Machine) -> None:
-        told.append(region.last_words())
+        told.append(region.log_excerpt())
         power_on(machine)
 
     monkeypatch.setattr(Machine, "power_on", told_before)
@@ -120,7 +120,7 @@ def test_an_instance_ended_behind_the_groups_back_is_replaced_at_its_address(reg
     assert any("EC2 health check" in activity["Cause"] for activity in activities)
 
 
-@pytest.mark.skipif(not isolated(), reason="SKIPPED, NOT PROVED: this user may not make a network namespace")
+@pytest.mark.skipif(not is_isolated(), reason="SKIPPED, NOT PROVED: this user may not make a network namespace")
 @pytest.mark.parametrize("network", [Loopback, Namespaces])
 def test_a_dead_address_is_silent_and_the_successor_has_another(network: type[Network]) -> None:
     with Region(network()) as region:
@@ -177,12 +177,12 @@ def test_no_heartbeat_keeps_a_hook_waiting_beyond_awss_limit(region: Region) -> 
     machine, api = talking(region, 1).living[0], region.client("autoscaling")
     (hook,) = api.describe_lifecycle_hooks(AutoScalingGroupName="zk", LifecycleHookNames=["zkboot-launch"])["LifecycleHooks"]
     assert (hook["HeartbeatTimeout"], hook["GlobalTimeout"]) == (300, 30_000)
-    region.autoscaling.let_pass(machine.instance_id, 29_900)
+    region.autoscaling.advance_hook_clock(machine.instance_id, 29_900)
     api.record_lifecycle_action_heartbeat(
         AutoScalingGroupName="zk", LifecycleHookName="zkboot-launch", InstanceId=machine.instance_id
     )
     assert remaining(region, machine) <= 100
-    region.autoscaling.let_pass(machine.instance_id, 100)
+    region.autoscaling.advance_hook_clock(machine.instance_id, 100)
     region.wait_until(lambda: region.ec2_state(machine) == "terminated", "its time is over (ABANDON)")
 
 
@@ -203,7 +203,7 @@ def test_a_full_zone_is_said_in_the_activities(region: Region) -> None:
 def test_frozen_and_killed_zkboot(region: Region) -> None:
     machine = talking(region, 1).living[0]
     machine.freeze_zkboot()
-    assert {processes.stat(pid)[0] for pid in machine.zkboot_pids()} == {"T"}, "a frozen process is stopped"
+    assert {processes.state_and_parent(pid)[0] for pid in machine.zkboot_pids()} == {"T"}, "a frozen process is stopped"
     machine.thaw_zkboot()
     assert machine.kill_zkboot() == 2
     region.wait_until(lambda: "recover ended with -9" in machine.log(), "init notices")
@@ -237,7 +237,11 @@ def test_everything_ends_with_a_region_that_is_killed() -> None:
 
 
 def of_root(root: str) -> set[int]:
-    return {pid for pid in processes.every() if processes.variable(pid, processes.MARK) == root and processes.alive(pid)}
+    return {
+        pid
+        for pid in processes.all_pids()
+        if processes.environment_variable(pid, processes.MACHINE_VARIABLE) == root and processes.is_alive(pid)
+    }
 
 
 def test_a_group_of_the_same_name_in_another_aws_region_shares_the_bucket_alone(region: Region) -> None:

@@ -7,10 +7,10 @@ import sys
 
 import pytest
 
-from tests.lab.isolation import HELPER, ip, isolated
+from tests.lab.isolation import HELPER_VARIABLE, is_isolated, run_ip_commands
 from tests.lab.machines import CHECKOUT
 
-pytestmark = pytest.mark.skipif(not isolated(), reason="SKIPPED, NOT PROVED: this user may not make a network namespace")
+pytestmark = pytest.mark.skipif(not is_isolated(), reason="SKIPPED, NOT PROVED: this user may not make a network namespace")
 
 NOBODY = 65534
 LAB = """
@@ -29,12 +29,12 @@ print("download", isolation.download(["bash", "-c", f": </dev/tcp/127.0.0.1/{por
 
 
 def test_the_tests_have_no_route_to_another_host() -> None:
-    assert ip("route list") == ""
+    assert run_ip_commands("route list") == ""
 
 
 @pytest.mark.parametrize("user", sorted({os.getuid(), os.getuid() or NOBODY}))
 def test_only_a_download_reaches_the_network_in_which_a_lab_began(user: int) -> None:
-    environment = {name: value for name, value in os.environ.items() if name != HELPER}
+    environment = {name: value for name, value in os.environ.items() if name != HELPER_VARIABLE}
     with socket.create_server(("127.0.0.1", 0)) as outside:
         command = [sys.executable, "-c", LAB, str(user), str(outside.getsockname()[1])]
         done = subprocess.run(command, cwd=CHECKOUT, env=environment, capture_output=True, text=True, check=False)

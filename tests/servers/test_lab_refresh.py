@@ -40,10 +40,10 @@ def zones(region: Region, group: Group) -> list[str]:
 
 @pytest.mark.parametrize("unkind", [False, True])
 def test_a_successor_is_in_service_before_its_predecessor_is_taken(region: Region, unkind: bool) -> None:
-    region.autoscaling.unkind = unkind
+    region.autoscaling.refresh_ignores_zones = unkind
     group = in_service(region, 3)
     old = group.living
-    group.new_version()
+    group.new_launch_template_version()
     group.refresh()
     for count in (1, 2, 3):
         region.wait_until(lambda count=count: len(group.machines) == 3 + count, "a successor is launched")
@@ -65,20 +65,20 @@ def test_rebalancing_takes_nobody_while_the_emptiest_zone_has_no_capacity(region
     scaling = region.autoscaling
     scaling.lost_zones.add(f"{REGION}c")
     group = in_service(region, 3)
-    scaling.try_again = 3600
+    scaling.launch_retry_seconds = 3600
     region.no_capacity("c")
     scaling.lost_zones.clear()
     region.wait_until(lambda: scaling.activities[0]["StatusCode"] == "Failed", "the launch fails")
     assert zones(region, group) == ["a", "a", "b"]
     region.no_capacity()
-    scaling.try_again = 0
+    scaling.launch_retry_seconds = 0
     let_in(region, region.wait_until(lambda: group.living[3:], "it tries again"))
     region.wait_until(lambda: zones(region, group) == ["a", "b", "c"], "the group is even")
 
 
 def test_nothing_is_replaced_at_a_checkpoint_and_one_refresh_runs_at_a_time(region: Region) -> None:
     group = in_service(region, 2)
-    group.new_version()
+    group.new_launch_template_version()
     group.refresh(CheckpointPercentages=[50, 100], CheckpointDelay=3600)
     region.wait_until(lambda: len(group.machines) == 3, "a successor is launched")
     let_in(region, list(group.machines.values())[-1:])
@@ -122,7 +122,7 @@ def test_the_groups_termination_policies_choose(region: Region) -> None:
     assert first.zone != last.zone
     group.scale(2)
     region.wait_until(lambda: region.lifecycle(last) == "Terminating:Wait", "of equals the newest is taken")
-    group.new_version()
+    group.new_launch_template_version()
     region.take(first)
     region.wait_until(lambda: len(group.machines) == 4, "a successor of the new version is launched")
     newest = list(group.machines.values())[-1]

@@ -15,9 +15,9 @@ import pytest
 
 from tests.lab.ensemble import client
 from tests.lab.imds import Imds
-from tests.lab.servers import DEADLINE, new_address
+from tests.lab.servers import TIMEOUT_SECONDS, new_address
 from tests.lab.settings import zookeeper_home
-from tests.lab.zk_data import LARGE_TREE, large_tree, write_snapshot
+from tests.lab.zk_data import LARGE_TREE_ZNODES, large_tree, write_snapshot
 from zkboot.host.clock import SystemClock
 from zkboot.model import Mode
 from zkboot.monitoring import metrics_collector
@@ -135,7 +135,7 @@ class Node:
         return four_letter_words.query_server_stats([server], 1)[server]
 
     def until(self, condition: Callable[[], bool]) -> None:
-        deadline = time.monotonic() + DEADLINE
+        deadline = time.monotonic() + TIMEOUT_SECONDS
         while not condition():
             assert time.monotonic() < deadline, (self.root / "zookeeper.log").read_text()[-4000:]
             time.sleep(0.05)
@@ -153,7 +153,7 @@ class Node:
             "print(ended, *{name.partition('.')[0] for name in sys.modules})"
         )
         command, env = [sys.executable, "-c", code, "recover", "--quiet"], os.environ | {"ZKBOOT_CONFIG": str(self.config)}
-        *said, last = subprocess.check_output(command, env=env, text=True, timeout=DEADLINE).splitlines()
+        *said, last = subprocess.check_output(command, env=env, text=True, timeout=TIMEOUT_SECONDS).splitlines()
         ended, *modules = last.split()
         return ended == "True", "\n".join(said), set(modules)
 
@@ -176,18 +176,18 @@ def test_a_healthy_node_needs_no_aws_and_no_dear_import(node: Node, tree: dict[s
     ended, said, modules = node.recover()
     assert ended and not said
     assert modules & DEAR == set()
-    assert 0 <= node.ask().snapshot_seconds < DEADLINE
+    assert 0 <= node.ask().snapshot_seconds < TIMEOUT_SECONDS
 
     large = write_snapshot(node.root / "data/version-2", 9 << 32, content=large_tree())
     assert node.recover()[0]
     walks = SnapshotVerifier(1 << 20, str(node.root / "run"), is_server_running=lambda: True)
-    assert walks.verify(str(large)).znode_count == LARGE_TREE and walks.last_result_was_trusted, (
+    assert walks.verify(str(large)).znode_count == LARGE_TREE_ZNODES and walks.last_result_was_trusted, (
         "it was walked while all was well"
     )
     large.unlink()
 
     command = [sys.executable, "-m", "zkboot", "recover", "--json", "--config", str(node.config)]
-    whole = subprocess.run(command, capture_output=True, text=True, check=False, timeout=DEADLINE)
+    whole = subprocess.run(command, capture_output=True, text=True, check=False, timeout=TIMEOUT_SECONDS)
     assert (whole.returncode, whole.stderr) == (0, "")
     assert json.loads(whole.stdout)["message"] == "healthy: server 1 serves as leader in generation 1"
 
@@ -269,7 +269,7 @@ def test_its_figures_are_one_line_to_the_journal_and_as_light(node: Node, tmp_pa
 @pytest.mark.parametrize("provider", [PROMETHEUS], ids=["prometheus"])
 def test_a_server_with_prometheus_metrics_is_seen_to_lead_and_tells_the_same_figures(node: Node, tmp_path: Path) -> None:
     """`mntr` then has other names and decimal numbers."""
-    with urlopen(f"http://{node.address}:7000/metrics", timeout=DEADLINE) as answer:
+    with urlopen(f"http://{node.address}:7000/metrics", timeout=TIMEOUT_SECONDS) as answer:
         assert "\nquorum_size 1.0\n" in answer.read().decode()
     with client(node.address) as session:
         session.set("/zookeeper/quota", b"")
@@ -277,7 +277,7 @@ def test_a_server_with_prometheus_metrics_is_seen_to_lead_and_tells_the_same_fig
     told = dict(metrics_collector.collect_metrics(settings, metrics_collector.HEALTHY_OUTCOME, node.address))
     assert (told["Voters"], told["Tolerance"], told["Spares"]) == (1, 0, 0)
     assert told["Latency"] is not None
-    assert 0 <= node.ask().snapshot_seconds < DEADLINE
+    assert 0 <= node.ask().snapshot_seconds < TIMEOUT_SECONDS
 
 
 def test_a_server_that_serves_tells_of_no_quorum_where_the_turn_could_not_learn_of_one(node: Node) -> None:

@@ -12,10 +12,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab.aws import CLUSTER, Node, node
+from tests.lab.aws import CLUSTER, AwsNode, open_aws_node
 from tests.lab.errors import NotPossibleHere
-from tests.lab.faults import Answer, Fault
-from tests.lab.iam import Call
+from tests.lab.faults import Fault, HttpResponse
+from tests.lab.iam import ApiCall
 from tests.lab.journal import Journald
 from zkboot.aws.cloudwatch_logs import LogGroup
 from zkboot.monitoring.logs.batches import LogEvent
@@ -24,13 +24,13 @@ GROUP = f"/zkboot/{CLUSTER}"
 
 
 @pytest.fixture(scope="module")
-def shared() -> Iterator[Node]:
-    with node() as found:
+def shared() -> Iterator[AwsNode]:
+    with open_aws_node() as found:
         yield found
 
 
 @pytest.fixture
-def found(shared: Node) -> Iterator[Node]:
+def found(shared: AwsNode) -> Iterator[AwsNode]:
     """A node with an empty log group, from which nothing was sent yet."""
     shared.region.client("logs").create_log_group(logGroupName=GROUP)
     yield shared
@@ -40,7 +40,7 @@ def found(shared: Node) -> Iterator[Node]:
 
 
 @pytest.fixture
-def journal(found: Node) -> Iterator[Journald]:
+def journal(found: AwsNode) -> Iterator[Journald]:
     try:
         journal = Journald(f"zkt{os.getpid()}")
     except NotPossibleHere as error:
@@ -51,9 +51,9 @@ def journal(found: Node) -> Iterator[Journald]:
 
 
 @contextmanager
-def shipping(found: Node, step: str = "") -> Iterator["subprocess.Popen[str]"]:
+def shipping(found: AwsNode, step: str = "") -> Iterator["subprocess.Popen[str]"]:
     """Run `zkboot ship` as on this machine, and end it in order at the end of the block."""
-    environment = found.machine.typed_environment() | ({"ZKBOOT_LAB_STEP": step} if step else {})
+    environment = found.machine.shell_environment() | ({"ZKBOOT_LAB_STEP": step} if step else {})
     command = [sys.executable, "-m", "tests.lab.node", "ship", "--set", f"aws.log_group={GROUP}"]
     process = subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
     try:
@@ -63,7 +63,7 @@ def shipping(found: Node, step: str = "") -> Iterator["subprocess.Popen[str]"]:
         process.wait(30)
 
 
-def streams(found: Node) -> dict[str, list[str]]:
+def streams(found: AwsNode) -> dict[str, list[str]]:
     """Return the content of each stream in the group. The names are without the instance."""
     logs = found.region.client("logs")
     told: dict[str, list[str]] = {}
@@ -74,15 +74,15 @@ def streams(found: Node) -> dict[str, list[str]]:
     return told
 
 
-def until(found: Node, condition: Callable[[], object], what: str) -> None:
+def until(found: AwsNode, condition: Callable[[], object], what: str) -> None:
     found.region.wait_until(condition, what)
 
 
-def arrived(found: Node, unit: str, *messages: str) -> Callable[[], bool]:
+def arrived(found: AwsNode, unit: str, *messages: str) -> Callable[[], bool]:
     return lambda: set(messages) <= set(streams(found).get(unit, ()))
 
 
-def test_each_unit_has_its_stream_and_of_the_rest_the_trouble_is_kept(found: Node, journal: Journald) -> None:
+def test_each_unit_has_its_stream_and_of_the_rest_the_trouble_is_kept(found: AwsNode, journal: Journald) -> None:
     journal.say("zookeeper.service", "one", "two", "three", "a\nlong\ntrace", "x" * 5000)
     journal.say("zkboot-recover.service", "healthy")
     journal.say("cloud-init-main.service", "serving as leader")
@@ -101,7 +101,7 @@ def test_each_unit_has_its_stream_and_of_the_rest_the_trouble_is_kept(found: Nod
     assert not found.region.gateway.refused, "the policy is enough"
 
 
-def test_it_goes_on_where_it_was_stopped(found: Node, journal: Journald) -> None:
+def test_it_goes_on_where_it_was_stopped(found: AwsNode, journal: Journald) -> None:
     journal.say("zookeeper.service", "before")
     with shipping(found):
         until(found, arrived(found, "zookeeper", "before"), "the first line")
@@ -113,15 +113,15 @@ def test_it_goes_on_where_it_was_stopped(found: Node, journal: Journald) -> None
     assert streams(found)["zookeeper"] == ["before", "last words", "meanwhile"]
 
 
-def test_the_last_words_before_a_power_cut_are_shipped_after_it(found: Node, journal: Journald) -> None:
-    journal.say_before_a_power_cut("zookeeper.service", "last words")
+def test_the_last_words_before_a_power_cut_are_shipped_after_it(found: AwsNode, journal: Journald) -> None:
+    journal.log_in_earlier_boot("zookeeper.service", "last words")
     journal.say("zookeeper.service", "first words")
     with shipping(found):
         until(found, arrived(found, "zookeeper", "first words"), "what was said since")
     assert streams(found)["zookeeper"] == ["last words", "first words"]
 
 
-def test_killed_before_the_place_is_kept_it_ships_again_rather_than_never(found: Node, journal: Journald) -> None:
+def test_killed_before_the_place_is_kept_it_ships_again_rather_than_never(found: AwsNode, journal: Journald) -> None:
     journal.say("zookeeper.service", "one", "two")
     (found.machine.root / "step-done").unlink(missing_ok=True)
     with shipping(found, "before:keep place:kill") as process:
@@ -148,7 +148,7 @@ def children(process: "subprocess.Popen[str]") -> str:
         pytest.param("deny", marks=pytest.mark.long),
     ],
 )
-def test_nothing_is_lost_while_aws_is_away(found: Node, journal: Journald, fault: str) -> None:
+def test_nothing_is_lost_while_aws_is_away(found: AwsNode, journal: Journald, fault: str) -> None:
     lines = [f"line {number}" for number in range(50)]
     with shipping(found) as process:
         journal.say("zookeeper.service", *lines[:10])
@@ -173,7 +173,7 @@ def test_nothing_is_lost_while_aws_is_away(found: Node, journal: Journald, fault
     assert said.count("sending again, after") == 1, said
 
 
-def test_what_was_never_shipped_goes_when_the_group_is_made(found: Node, journal: Journald) -> None:
+def test_what_was_never_shipped_goes_when_the_group_is_made(found: AwsNode, journal: Journald) -> None:
     logs = found.region.client("logs")
     logs.delete_log_group(logGroupName=GROUP)
     journal.say("zookeeper.service", "one")
@@ -186,7 +186,7 @@ def test_what_was_never_shipped_goes_when_the_group_is_made(found: Node, journal
         until(found, arrived(found, "zookeeper", "one"), "the line")
 
 
-def test_an_event_that_is_refused_holds_nothing_back(found: Node) -> None:
+def test_an_event_that_is_refused_holds_nothing_back(found: AwsNode) -> None:
     now = int(time.time() * 1000)
     group = LogGroup(found.settings.aws, GROUP)
     backwards = [LogEvent(now - second * 1000, f"{second} s ago") for second in range(4)]
@@ -196,11 +196,11 @@ def test_an_event_that_is_refused_holds_nothing_back(found: Node) -> None:
     assert len(streams(found)["s"]) == 5
 
 
-def carried_out(fault: Fault, call: Call, carry_out: Callable[[], Answer]) -> Answer:
+def carried_out(fault: Fault, call: ApiCall, carry_out: Callable[[], HttpResponse]) -> HttpResponse:
     return carry_out()
 
 
-def test_metrics_are_sent_as_metrics(found: Node) -> None:
+def test_metrics_are_sent_as_metrics(found: AwsNode) -> None:
     """In some regions, CloudWatch finds metrics in logs only if a header announces them."""
     group, formats = LogGroup(found.settings.aws, GROUP), list[str | None]()
     with found.fault(carried_out, "logs:PutLogEvents") as seen:
@@ -210,7 +210,7 @@ def test_metrics_are_sent_as_metrics(found: Node) -> None:
     assert formats[0] == "json/emf" and formats[-1] is None
 
 
-def test_without_a_log_group_it_ends_well(found: Node) -> None:
+def test_without_a_log_group_it_ends_well(found: AwsNode) -> None:
     command = [sys.executable, "-m", "tests.lab.node", "ship", "--json"]
-    ended = subprocess.run(command, env=found.machine.typed_environment(), capture_output=True, text=True, check=True)
+    ended = subprocess.run(command, env=found.machine.shell_environment(), capture_output=True, text=True, check=True)
     assert json.loads(ended.stdout)["message"] == "no logs are sent, because aws.log_group is not set"

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping
 
 import pytest
 
-from tests.lab.aws import CLUSTER, REGION, Node, in_pages_of, node
+from tests.lab.aws import CLUSTER, REGION, AwsNode, open_aws_node, set_page_size
 from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET
 from zkboot.aws.cloudwatch_logs import LogGroup
 from zkboot.remote import command_progress
@@ -22,9 +22,9 @@ INSTANCES = ("i-0a1", "i-0b2", "i-0c3")
 
 
 @pytest.fixture(scope="module")
-def found() -> Iterator[Node]:
+def found() -> Iterator[AwsNode]:
     """Three instances have sent logs. Each second, another instance logs its number."""
-    with node() as found:
+    with open_aws_node() as found:
         logs = found.region.client("logs")
         logs.create_log_group(logGroupName=GROUP)
         now = int(time.time() * 1000)
@@ -39,7 +39,7 @@ def found() -> Iterator[Node]:
         yield found
 
 
-def put(found: Node, stream: str, events: Mapping[int, str]) -> None:
+def put(found: AwsNode, stream: str, events: Mapping[int, str]) -> None:
     logs = found.region.client("logs")
     if not logs.describe_log_streams(logGroupName=GROUP, logStreamNamePrefix=stream)["logStreams"]:
         logs.create_log_stream(logGroupName=GROUP, logStreamName=stream)
@@ -47,11 +47,11 @@ def put(found: Node, stream: str, events: Mapping[int, str]) -> None:
     logs.put_log_events(logGroupName=GROUP, logStreamName=stream, logEvents=told)
 
 
-def of_the_node(found: Node) -> dict[str, str]:
-    return dict(found.machine.typed_environment())
+def of_the_node(found: AwsNode) -> dict[str, str]:
+    return dict(found.machine.shell_environment())
 
 
-def of_an_operator(found: Node) -> dict[str, str]:
+def of_an_operator(found: AwsNode) -> dict[str, str]:
     """Return the environment of a machine without settings. It has only credentials and a region, as for every AWS tool."""
     kept = {name: value for name, value in os.environ.items() if not name.startswith(("AWS_", "ZKBOOT_"))}
     credentials = {"AWS_ACCESS_KEY_ID": ADMIN_KEY, "AWS_SECRET_ACCESS_KEY": ADMIN_SECRET, "AWS_REGION": REGION}
@@ -63,7 +63,7 @@ def run(environment: Mapping[str, str], *arguments: str) -> "subprocess.Complete
     return subprocess.run(command, env=dict(environment), capture_output=True, text=True, check=False, timeout=60)
 
 
-def test_on_a_node_its_settings_tell_where_to_read(found: Node) -> None:
+def test_on_a_node_its_settings_tell_where_to_read(found: AwsNode) -> None:
     done = run(of_the_node(found), "--set", f"aws.log_group={GROUP}", "--unit", "zookeeper", "--json")
     assert done.returncode == 0, done.stderr
     told = [json.loads(line) for line in done.stdout.splitlines()]
@@ -72,7 +72,7 @@ def test_on_a_node_its_settings_tell_where_to_read(found: Node) -> None:
     assert [event["time"] for event in told] == sorted(event["time"] for event in told)
 
 
-def test_an_operator_names_the_cluster(found: Node) -> None:
+def test_an_operator_names_the_cluster(found: AwsNode) -> None:
     done = run(of_an_operator(found), "--cluster", CLUSTER)
     lines = done.stdout.splitlines()
     assert len(lines) == 120 and "metrics" not in done.stdout, done.stderr
@@ -83,9 +83,9 @@ def test_an_operator_names_the_cluster(found: Node) -> None:
     assert "long ago" in run(of_an_operator(found), "--cluster", CLUSTER, "--since", "1d", "--until", "1h").stdout
 
 
-def test_pages_are_read_as_they_are_asked_for(found: Node) -> None:
+def test_pages_are_read_as_they_are_asked_for(found: AwsNode) -> None:
     group = LogGroup(found.settings.aws, GROUP)
-    in_pages_of(found.client("logs"), "FilterLogEvents", "limit", 7)
+    set_page_size(found.client("logs"), "FilterLogEvents", "limit", 7)
     before = found.calls("logs:FilterLogEvents")
     story = group.read_events(0, None, "")
     messages = [next(story).message for _ in range(8)]
@@ -93,7 +93,7 @@ def test_pages_are_read_as_they_are_asked_for(found: Node) -> None:
     assert len(messages) + len(list(story)) == 181
 
 
-def test_following_goes_on_until_it_is_interrupted(found: Node) -> None:
+def test_following_goes_on_until_it_is_interrupted(found: AwsNode) -> None:
     command = [sys.executable, "-m", "zkboot", "logs", "--cluster", CLUSTER, "--instance", "i-0f", "--follow"]
     process = subprocess.Popen(command, env=of_an_operator(found), stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
     assert process.stdout is not None
@@ -111,7 +111,7 @@ def test_following_goes_on_until_it_is_interrupted(found: Node) -> None:
     assert (rest, err, process.returncode) == ("", "", -signal.SIGINT)
 
 
-def test_a_command_shows_its_own_progress_once_and_does_not_depend_on_it(found: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_command_shows_its_own_progress_once_and_does_not_depend_on_it(found: AwsNode, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(command_progress, "POLL_INTERVAL_SECONDS", 0)
     now, shown, heading = int(time.time() * 1000), list[str](), "confirmed: zkboot restore (by somebody)"
     settings = found.settings._replace(aws=found.settings.aws._replace(log_group=GROUP))
@@ -127,26 +127,26 @@ def test_a_command_shows_its_own_progress_once_and_does_not_depend_on_it(found: 
     assert shown == ["stopping", "starting"]
 
 
-def test_what_is_not_there_is_said(found: Node) -> None:
+def test_what_is_not_there_is_said(found: AwsNode) -> None:
     done = run(of_an_operator(found), "--cluster", CLUSTER, "--log-group", "/zkboot/none")
     assert done.returncode == 2 and "FilterLogEvents on the log group /zkboot/none: ResourceNotFoundException" in done.stderr
     assert "; check --cluster, --region, --log-group" in done.stderr and "Traceback" not in done.stderr
 
 
-def test_who_may_not_read_hears_which_permission_it_is(found: Node) -> None:
+def test_who_may_not_read_hears_which_permission_it_is(found: AwsNode) -> None:
     with found.region.deny("logs:FilterLogEvents", found.machine):
         done = run(of_the_node(found), "--set", f"aws.log_group={GROUP}")
     assert done.returncode == 3 and "the instance role needs the permission logs:FilterLogEvents" in done.stderr
 
 
-def test_without_credentials_it_says_what_to_set(found: Node) -> None:
+def test_without_credentials_it_says_what_to_set(found: AwsNode) -> None:
     environment = {k: v for k, v in of_an_operator(found).items() if "KEY" not in k}
     nowhere = {"AWS_EC2_METADATA_DISABLED": "true", "HOME": "/nonexistent"}
     done = run(environment | nowhere, "--cluster", CLUSTER)
     assert done.returncode == 2 and "set AWS_PROFILE" in done.stderr, done.stderr
 
 
-def test_a_reader_that_has_gone_is_no_bug(found: Node) -> None:
+def test_a_reader_that_has_gone_is_no_bug(found: AwsNode) -> None:
     command = f"{sys.executable} -m zkboot logs --cluster {CLUSTER} | head -1"
     done = subprocess.run(["sh", "-c", command], env=of_an_operator(found), capture_output=True, text=True, check=True)
     assert done.stdout.count("\n") == 1 and not done.stderr

@@ -16,7 +16,7 @@ import yaml
 from tests.lab.ensemble import client
 from tests.lab.machines import CHECKOUT
 from tests.lab.manual import code_blocks
-from tests.lab.servers import Machine, machines
+from tests.lab.servers import Machine, open_machines
 from zkboot.cli import node_status
 from zkboot.monitoring import metrics_collector, prometheus
 from zkboot.monitoring.metrics import METRICS
@@ -36,7 +36,7 @@ def own_port_pair() -> int:
 @pytest.fixture(scope="module")
 def machine(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
     """A server that leads alone, with a figures file as a turn leaves it, and the page."""
-    with machines(tmp_path_factory.mktemp("machine"), 1, metrics_port=own_port_pair()) as (one,):
+    with open_machines(tmp_path_factory.mktemp("machine"), 1, metrics_port=own_port_pair()) as (one,):
         one.create()
         (one.root / "state/state.json").write_text(json.dumps({"me": ["i-1", one.address]}))
         page = prometheus.create_http_server(one.settings)

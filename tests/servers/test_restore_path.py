@@ -7,7 +7,7 @@ from kazoo.exceptions import NoAuthError
 from kazoo.security import OPEN_ACL_UNSAFE, make_digest_acl
 
 from tests.lab import ensemble
-from tests.lab.servers import PASSWORD, Machine, machines
+from tests.lab.servers import PASSWORD, Machine, open_machines
 from zkboot.backup import progress
 from zkboot.errors import EndedBySignal, StaleState, UsageError, ZkbootError
 from zkboot.operator.preconditions import CommandRefused
@@ -28,7 +28,9 @@ SMALL = 400  # bytes: a few znodes in each transaction
 
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
-    with machines(tmp_path_factory.mktemp("path"), 1, extra={"extendedTypesEnabled": "true", "enforceQuota": "true"}) as (one,):
+    with open_machines(tmp_path_factory.mktemp("path"), 1, extra={"extendedTypesEnabled": "true", "enforceQuota": "true"}) as (
+        one,
+    ):
         one.create()
         yield one
 

@@ -7,8 +7,16 @@ from pathlib import Path
 import pytest
 from kazoo.client import KazooClient, KazooState
 
-from tests.lab.servers import IDENTITY, PASSWORD, Machine, machines, wait_for
-from tests.lab.stream import BACKUPS, LARGEST, Bucket, back_up, node_backups, records, ship
+from tests.lab.servers import IDENTITY, PASSWORD, Machine, open_machines, wait_for
+from tests.lab.stream import (
+    BACKUPS_PREFIX,
+    MAX_ENTRY_BYTES,
+    MemoryBucket,
+    back_up_data_dir,
+    make_node_backups,
+    read_log_entries,
+    upload_segments,
+)
 from tests.servers.backup.ensemble import client
 from zkboot.backup.repository import BackupRepository
 from zkboot.model import Configuration, DiskState, Mode
@@ -29,7 +37,7 @@ def build(machine: Machine, generation: int, skip: bool = True) -> str:
     said = []
     for _ in range(2):  # as after a crash
         machine.disk.build_seed_from_own_data(identity, 1, Configuration(epoch << 32, (machine.line(),)), epoch)
-        said.append(session_reset.write_reset_log(machine.settings.node, LARGEST, epoch, time.time(), skip))
+        said.append(session_reset.write_reset_log(machine.settings.node, MAX_ENTRY_BYTES, epoch, time.time(), skip))
     assert not said[1] and machine.disk.inspect().state is DiskState.DATA
     return said[0]
 
@@ -49,10 +57,10 @@ def draw(zk: KazooClient, parent: str) -> int:
 def test_clients_are_told_and_numbers_go_on(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, extra: dict[str, str]) -> None:
     monkeypatch.setattr(session_reset, "SEQUENCE_SKIP_PER_GENERATION", 10)
     monkeypatch.setattr(session_reset, "MAX_MULTI_BYTES", 200)
-    bucket, states = Bucket(), list[str]()
-    with machines(tmp_path, 1, snap_count=20, extra={"extendedTypesEnabled": "true", **extra}) as (machine,):
+    bucket, states = MemoryBucket(), list[str]()
+    with open_machines(tmp_path, 1, snap_count=20, extra={"extendedTypesEnabled": "true", **extra}) as (machine,):
         machine.create()
-        settings = machine.settings._replace(backup=Backup(prefix=BACKUPS, bucket="bucket"))
+        settings = machine.settings._replace(backup=Backup(prefix=BACKUPS_PREFIX, bucket="bucket"))
         with client_session.open_session(machine.address, 2181, 15, PASSWORD) as session:
             live_subtree.commit_transaction(
                 session,
@@ -70,8 +78,8 @@ def test_clients_are_told_and_numbers_go_on(tmp_path: Path, monkeypatch: pytest.
             machine.disk.quarantine_data()
             if forget:
                 shutil.rmtree(machine.data.parent / "archive")
-            node_backups(bucket, settings).download_to_quarantine(
-                BACKUPS + base.name, f"restore-{generation}", IDENTITY, 1, print, int
+            make_node_backups(bucket, settings).download_to_quarantine(
+                BACKUPS_PREFIX + base.name, f"restore-{generation}", IDENTITY, 1, print, int
             )
             machine.disk.move_back_from_quarantine(f"restore-{generation}")
             assert "with 31 ephemeral znodes" in build(machine, generation)
@@ -84,7 +92,7 @@ def test_clients_are_told_and_numbers_go_on(tmp_path: Path, monkeypatch: pytest.
             holder.create("/later")
             released, drawn = holder.Lock("/released"), [draw(holder, "/ids")]
             released.acquire()
-            base = back_up(bucket, machine.data)
+            base = back_up_data_dir(bucket, machine.data)
             released.release()
             drawn.append(draw(holder, "/ids"))
             go_back(2, forget=True)
@@ -102,14 +110,14 @@ def test_clients_are_told_and_numbers_go_on(tmp_path: Path, monkeypatch: pytest.
             drawn.append(draw(zk, "/ids"))
             later.append(draw(zk, "/later"))
         assert drawn == sorted(set(drawn)) and later[0] < later[1]
-        ship(bucket, records(machine.data, base.last), base.last, identity=IDENTITY._replace(generation=4))
+        upload_segments(bucket, read_log_entries(machine.data, base.last), base.last, identity=IDENTITY._replace(generation=4))
         drill.run_drill(BackupRepository.from_settings(bucket, settings), settings, base, "a test", states.append)
         assert "transactions of the stream" in states[-1] and "as the ensemble's was" in states[-1]
 
 
 @pytest.mark.long
 def test_seeds_that_die_before_they_start_and_counters_that_stay(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    with machines(tmp_path, 2) as (machine, other):
+    with open_machines(tmp_path, 2) as (machine, other):
         machine.create()
         with client(machine) as zk:
             zk.create("/own", ephemeral=True)

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab.servers import Machine, machines
+from tests.lab.servers import Machine, open_machines
 from zkboot.errors import UnsupportedSetup
 from zkboot.migrate import adoption_checks
 from zkboot.model import Mode
@@ -44,7 +44,7 @@ def test_an_ensemble_with_zookeepers_defaults_is_taken_in_once_its_servers_can_g
 
     The second refuses `mntr`, and the third refuses every later configuration.
     """
-    with machines(tmp_path, 3) as members:
+    with open_machines(tmp_path, 3) as members:
         own, second, third = members
         set_up(own, members)
         set_up(second, members)
@@ -71,7 +71,7 @@ def test_an_ensemble_with_zookeepers_defaults_is_taken_in_once_its_servers_can_g
 
 
 def test_weighted_votes_halt_an_adoption(tmp_path: Path) -> None:
-    with machines(tmp_path, 1) as (one,):
+    with open_machines(tmp_path, 1) as (one,):
         set_up(one, [one], "standaloneEnabled=false\nreconfigEnabled=true\ngroup.1=1\nweight.1=2\n")
         start(one)
         with pytest.raises(UnsupportedSetup, match="zkboot counts each voter as one"):

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from tests.lab.ensemble import client
-from tests.lab.gray import containers_as_go_makes_them, falsify
-from tests.lab.servers import Machine, machines
+from tests.lab.gray import churn_go_containers, falsify_log_entry
+from tests.lab.servers import Machine, open_machines
 from zkboot.cli import node_status
 from zkboot.errors import UnknownFact
 from zkboot.model import CanaryComparison, Mode, Role
@@ -27,14 +27,14 @@ def until(new: Machine, old: Machine, what: str, holds: Callable[[CanaryComparis
 
 def test_other_data_are_found_and_only_while_they_differ(tmp_path: Path) -> None:
     """A server that copies the leader's data during writes differs until it has these writes too."""
-    with machines(tmp_path, 2) as (one, two):
+    with open_machines(tmp_path, 2) as (one, two):
         one.create()
         two.join(one, Role.OBSERVER)
         with client(one.address) as session:
             session.create("/price", b"12 euro")
             until(two, one, "the same data", lambda found: found.behind == 0 == found.mismatches)
             two.kill()
-            falsify(two.data, b"12 euro")
+            falsify_log_entry(two.data, b"12 euro")
             two.start()
             until(two, one, "other data", lambda found: found.mismatches > 0)
             assert two.server.probe_health(two.address).differs and not one.server.probe_health(one.address).differs
@@ -45,11 +45,11 @@ def test_other_data_are_found_and_only_while_they_differ(tmp_path: Path) -> None
 
 @pytest.mark.slow
 def test_wrong_digests_of_the_leader_make_no_tree_differ(tmp_path: Path) -> None:
-    with machines(tmp_path, 2) as (leader, observer):
+    with open_machines(tmp_path, 2) as (leader, observer):
         leader.create()
         observer.join(leader, Role.OBSERVER)
         observer.wait_for(Mode.OBSERVER)
-        with containers_as_go_makes_them(leader.address):
+        with churn_go_containers(leader.address):
             observer.wait("mismatches", lambda: (pulse := observer.server.probe_health(observer.address)) and pulse.mismatches)
             pulses = [member.server.probe_health(member.address) for member in (leader, observer) * 5]
             assert all(pulse.mismatches and not pulse.differs for pulse in pulses)

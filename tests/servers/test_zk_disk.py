@@ -11,7 +11,7 @@ import pytest
 
 from tests.lab import processes
 from tests.lab.ensemble import client
-from tests.lab.servers import DEADLINE, IDENTITY, PASSWORD, Machine, machines, wait_for
+from tests.lab.servers import IDENTITY, PASSWORD, TIMEOUT_SECONDS, Machine, open_machines, wait_for
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.model import Configuration, DiskState, Mode, Reconfiguration, Role
 from zkboot.upkeep import backup_creation
@@ -24,18 +24,18 @@ MARGIN = 65_536
 
 
 def fill(machine: Machine, numbers: Iterable[int], size: int = 0) -> None:
-    with client(machine.address, DEADLINE) as zk:
+    with client(machine.address, TIMEOUT_SECONDS) as zk:
         for number in numbers:
             zk.create(f"/node-{number}", bytes(size))
 
 
 def count(machine: Machine) -> int:
-    with client(machine.address, DEADLINE) as zk:
+    with client(machine.address, TIMEOUT_SECONDS) as zk:
         return sum(name.startswith("node-") for name in zk.get_children("/"))
 
 
 def test_two_empty_disks_without_a_marker_elect_nobody(tmp_path: Path) -> None:
-    with machines(tmp_path, 3) as some:
+    with open_machines(tmp_path, 3) as some:
         everyone = Configuration(0, tuple(m.line() for m in some))
         for machine in some[:2]:
             machine.disk.build_joiner(IDENTITY, machine.number, everyone)
@@ -47,7 +47,7 @@ def test_two_empty_disks_without_a_marker_elect_nobody(tmp_path: Path) -> None:
 
 
 def test_a_marked_disk_whose_marker_was_used_up_is_built_again(tmp_path: Path) -> None:
-    with machines(tmp_path, 1) as (one,):
+    with open_machines(tmp_path, 1) as (one,):
         one.disk.build_empty_seed(IDENTITY, 1, Configuration(0, (one.line(),)), 0)
         assert one.disk.inspect().marked
         (one.data / "initialize").unlink()
@@ -69,7 +69,7 @@ def test_a_marked_disk_whose_marker_was_used_up_is_built_again(tmp_path: Path) -
 
 
 def test_a_joiner_restarts_before_it_is_let_in_and_after(tmp_path: Path) -> None:
-    with machines(tmp_path, 2) as (one, two):
+    with open_machines(tmp_path, 2) as (one, two):
         one.create()
         now = one.server.read_configuration_and_identity(one.address).configuration
         two.follow(now)
@@ -85,7 +85,7 @@ def test_a_joiner_restarts_before_it_is_let_in_and_after(tmp_path: Path) -> None
 
 
 def test_a_first_copy_that_found_no_room_leaves_it_to_the_next(tmp_path: Path) -> None:
-    with machines(tmp_path, 2) as (one, two):
+    with open_machines(tmp_path, 2) as (one, two):
         one.create()
         fill(one, range(3), 900_000)
         now = one.server.read_configuration_and_identity(one.address).configuration
@@ -103,7 +103,7 @@ def test_a_first_copy_that_found_no_room_leaves_it_to_the_next(tmp_path: Path) -
 
 
 def test_what_zookeeper_rewrites_is_kept_and_the_static_part_follows_the_settings(tmp_path: Path) -> None:
-    with machines(tmp_path, 2) as (one, two):
+    with open_machines(tmp_path, 2) as (one, two):
         one.create()
         two.join(one)
         rewritten = (two.conf / "zoo.cfg").read_text()
@@ -119,12 +119,12 @@ def test_what_zookeeper_rewrites_is_kept_and_the_static_part_follows_the_setting
         two.server.start()
         two.wait_for(Mode.FOLLOWER, Mode.LEADER)
         assert one.server.read_configuration_and_identity(two.address).configuration.find_server(2) is not None
-        assert four_letter_words.send_word(b"ruok", [(two.address, 2181)], DEADLINE) == {(two.address, 2181): "imok"}
+        assert four_letter_words.send_word(b"ruok", [(two.address, 2181)], TIMEOUT_SECONDS) == {(two.address, 2181): "imok"}
 
 
 @pytest.mark.parametrize("setting", ["data_log_dir", "data_dir"])
 def test_a_folder_that_is_changed_over_data_is_refused_with_the_commands_that_move_it(tmp_path: Path, setting: str) -> None:
-    with machines(tmp_path, 1) as (machine,):
+    with open_machines(tmp_path, 1) as (machine,):
         machine.create()
         fill(machine, range(5))
         machine.server.stop()
@@ -147,7 +147,7 @@ def test_a_folder_that_is_changed_over_data_is_refused_with_the_commands_that_mo
 
 
 def test_the_digest_of_the_tree_can_be_switched_off_and_on_over_the_same_data(tmp_path: Path) -> None:
-    with machines(tmp_path, 1) as (one,):
+    with open_machines(tmp_path, 1) as (one,):
         one.create()
         for number, enabled in enumerate((False, True, False)):
             fill(one, [number])
@@ -159,11 +159,11 @@ def test_the_digest_of_the_tree_can_be_switched_off_and_on_over_the_same_data(tm
 
 
 def test_a_pending_configuration_outlives_starts_until_it_is_moved_aside(tmp_path: Path) -> None:
-    with machines(tmp_path, 2, client_timeout=3) as (one, two):
+    with open_machines(tmp_path, 2, client_timeout=3) as (one, two):
         one.create()
         now = one.server.read_configuration_and_identity(one.address).configuration
         two.follow(now)
-        processes.freeze([processes.pid_of(two.root / "run/zookeeper.pid")])
+        processes.freeze([processes.read_pid_file(two.root / "run/zookeeper.pid")])
         with pytest.raises(UnknownFact):
             one.server.reconfigure(one.address, PASSWORD, Reconfiguration((two.line(),), (), now.version))
         two.kill()
@@ -188,7 +188,7 @@ def test_a_pending_configuration_outlives_starts_until_it_is_moved_aside(tmp_pat
 
 
 def test_the_process_is_known_detached_and_ends_when_told(tmp_path: Path) -> None:
-    with machines(tmp_path, 1) as (one,):
+    with open_machines(tmp_path, 1) as (one,):
         assert not one.server.inspect_process().running
         began = time.monotonic()
         one.create()
@@ -202,4 +202,4 @@ def test_the_process_is_known_detached_and_ends_when_told(tmp_path: Path) -> Non
         one.server.stop()
         one.server.stop()
         assert not one.server.inspect_process().running
-        assert not processes.alive(pid)
+        assert not processes.is_alive(pid)

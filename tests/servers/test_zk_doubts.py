@@ -9,9 +9,9 @@ from kazoo.protocol.serialization import Create
 from kazoo.security import OPEN_ACL_UNSAFE
 
 from tests.lab import ensemble
-from tests.lab.gray import FSYNC, stuck
-from tests.lab.servers import DEADLINE, Machine, machines, wait_for
-from tests.lab.stream import records
+from tests.lab.gray import FSYNC_THREAD, stall_thread
+from tests.lab.servers import TIMEOUT_SECONDS, Machine, open_machines, wait_for
+from tests.lab.stream import read_log_entries
 from zkboot.model import ClusterIdentity, Configuration, Mode
 from zkboot.zookeeper.file_formats import data_files
 from zkboot.zookeeper.protocol.health_probe import CONNECT_REQUEST
@@ -28,13 +28,13 @@ def pid_of(machine: Machine) -> int:
 
 
 def count_proposals(leader: Machine) -> int:
-    with socket.create_connection((leader.address, 2181), DEADLINE) as connection:
+    with socket.create_connection((leader.address, 2181), TIMEOUT_SECONDS) as connection:
         connection.sendall(b"mntr")
         return int(dict(line.split("\t") for line in connection.makefile())["zk_proposal_count"])
 
 
 def has_zxid_twice(machine: Machine) -> bool:
-    zxids = [record.zxid for record in records(machine.data)]
+    zxids = [record.zxid for record in read_log_entries(machine.data)]
     return len(set(zxids)) < len(zxids)
 
 
@@ -45,11 +45,11 @@ def newest_snapshot(machine: Machine) -> int:
 
 def send_malformed_request(through: Machine, leader: Machine) -> socket.socket:
     """Send a write and a malformed request while the member's disk hangs. Return the connection, which the caller closes."""
-    connection = socket.create_connection((through.address, 2181), DEADLINE)
+    connection = socket.create_connection((through.address, 2181), TIMEOUT_SECONDS)
     connection.sendall(len(CONNECT_REQUEST).to_bytes(4) + CONNECT_REQUEST)
     connection.recv(1024)
     before = count_proposals(leader)
-    with stuck(pid_of(through), FSYNC):
+    with stall_thread(pid_of(through), FSYNC_THREAD):
         connection.sendall(b"".join(len(request).to_bytes(4) + request for request in (WRITE, MALFORMED)))
         leader.wait("both proposals", lambda: count_proposals(leader) >= before + 2)
     wait_for("the zxid to be logged twice", lambda: has_zxid_twice(leader))
@@ -69,7 +69,7 @@ def read_contested(machine: Machine) -> bytes:
 
 
 def test_the_surviving_leader_brings_back_the_write_that_a_follower_acknowledged(tmp_path: Path) -> None:
-    with machines(tmp_path, 2, snap_count=SNAP_COUNT) as (follower, leader):  # the higher id wins the next election too
+    with open_machines(tmp_path, 2, snap_count=SNAP_COUNT) as (follower, leader):  # the higher id wins the next election too
         leader.create()
         follower.join(leader)
         wait_for("both to serve", lambda: (leader.mode(), follower.mode()) == (Mode.LEADER, Mode.FOLLOWER))
@@ -92,7 +92,7 @@ def test_the_surviving_leader_brings_back_the_write_that_a_follower_acknowledged
 
 
 def test_an_only_voter_keeps_the_write_that_it_acknowledged(tmp_path: Path) -> None:
-    with machines(tmp_path, 1, snap_count=SNAP_COUNT) as (only,):
+    with open_machines(tmp_path, 1, snap_count=SNAP_COUNT) as (only,):
         only.create()
         send_malformed_request(only, only).close()
         with ensemble.client(only.address) as client:

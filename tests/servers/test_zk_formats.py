@@ -9,8 +9,8 @@ from typing import NamedTuple
 import pytest
 from kazoo.client import KazooClient
 
-from tests.lab.servers import DEADLINE, IDENTITY, Machine, machines, wait_for
-from tests.lab.zk_data import UNLOADABLE, own, tree, write_snapshot, znode
+from tests.lab.servers import IDENTITY, TIMEOUT_SECONDS, Machine, open_machines, wait_for
+from tests.lab.zk_data import UNLOADABLE_TREES, default_znodes, pack_tree, pack_znode, write_snapshot
 from zkboot.backup import file_selection
 from zkboot.model import Configuration, DiskState, Mode
 from zkboot.zookeeper.file_formats import data_files, txnlog
@@ -32,10 +32,10 @@ class Made(NamedTuple):
 @pytest.fixture(scope="module")
 def made(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Made]:
     """Several snapshots and logs. The last transactions are in no snapshot."""
-    with machines(tmp_path_factory.mktemp("made"), 1, snap_count=SNAP_COUNT, extra=EXTRA) as (machine,):
+    with open_machines(tmp_path_factory.mktemp("made"), 1, snap_count=SNAP_COUNT, extra=EXTRA) as (machine,):
         machine.create()
         client = KazooClient(f"{machine.address}:2181")
-        client.start(DEADLINE)
+        client.start(TIMEOUT_SECONDS)
         for number in range(NODES):
             client.create(f"/node-{number}", b"x" * number)
         write_past_a_snapshot(client, machine.data / "version-2")
@@ -165,7 +165,7 @@ LOADABLE = (
 
 def test_a_server_loads_the_zxid_that_zkboot_reads(made: Made, tmp_path: Path) -> None:
     left, read, loaded = {}, {}, {}
-    with machines(tmp_path, len(LOADABLE), extra=EXTRA) as some:
+    with open_machines(tmp_path, len(LOADABLE), extra=EXTRA) as some:
         for machine, change in zip(some, LOADABLE, strict=True):
             left[change.__name__] = change(copy(made, machine), made.zxid)
             disk = machine.disk.inspect()
@@ -183,10 +183,10 @@ def test_a_server_passes_over_the_snapshots_that_zkboot_passes_over(made: Made, 
 
     Purging is off, because a server would keep the newest ones by their checksums.
     """
-    with machines(tmp_path, 1, extra=EXTRA, autopurge_interval=0) as (machine,):
+    with open_machines(tmp_path, 1, extra=EXTRA, autopurge_interval=0) as (machine,):
         folder = copy(made, machine)
         whole, newest = machine.disk.inspect(), snapshots(folder)[-1]
-        broken = [write_snapshot(folder, made.zxid - n, content=content) for n, content in enumerate(UNLOADABLE.values())]
+        broken = [write_snapshot(folder, made.zxid - n, content=content) for n, content in enumerate(UNLOADABLE_TREES.values())]
         assert machine.disk.inspect() == whole
         machine.start()
         machine.wait_for(Mode.LEADER)
@@ -197,10 +197,10 @@ def test_a_server_passes_over_the_snapshots_that_zkboot_passes_over(made: Made, 
 
 def test_a_snapshot_that_lacks_acls_which_no_log_has_is_out_of_the_way_before_a_start(made: Made, tmp_path: Path) -> None:
     """A server would exit at this snapshot instead of skipping it."""
-    with machines(tmp_path, 1, extra=EXTRA) as (machine,):
+    with open_machines(tmp_path, 1, extra=EXTRA) as (machine,):
         folder = copy(made, machine)
         whole, newest = machine.disk.inspect(), snapshots(folder)[-1]
-        lacking = write_snapshot(folder, made.zxid - 3, content=tree(znode("", acls=77), *own(b"")[1:]))
+        lacking = write_snapshot(folder, made.zxid - 3, content=pack_tree(pack_znode("", acls=77), *default_znodes(b"")[1:]))
         assert machine.disk.inspect() == whole
         with file_selection.open_consistent_files(
             file_selection.DataFolders(str(folder), str(folder), LARGEST), made.zxid
@@ -266,7 +266,7 @@ FATAL = (
 
 
 def test_what_zkboot_calls_damaged_no_server_starts_from(made: Made, tmp_path: Path) -> None:
-    with machines(tmp_path, len(FATAL), extra=EXTRA) as some:
+    with open_machines(tmp_path, len(FATAL), extra=EXTRA) as some:
         for machine, change in zip(some, FATAL, strict=True):
             named = change(copy(made, machine))
             disk = machine.disk.inspect()
@@ -279,7 +279,7 @@ def test_what_zkboot_calls_damaged_no_server_starts_from(made: Made, tmp_path: P
 def test_transactions_missing_right_after_the_snapshot_are_damage_though_a_server_starts_without_them(
     made: Made, tmp_path: Path
 ) -> None:
-    with machines(tmp_path, 1, extra=EXTRA) as (machine,):
+    with open_machines(tmp_path, 1, extra=EXTRA) as (machine,):
         folder = copy(made, machine)
         for snapshot in snapshots(folder)[1:]:
             snapshot.unlink()
@@ -294,7 +294,7 @@ def test_transactions_missing_right_after_the_snapshot_are_damage_though_a_serve
 
 
 def test_a_log_cut_in_the_middle_of_the_way_is_damage(made: Made, tmp_path: Path) -> None:
-    with machines(tmp_path, 1, extra=EXTRA) as (machine,):
+    with open_machines(tmp_path, 1, extra=EXTRA) as (machine,):
         folder = copy(made, machine)
         for snapshot in snapshots(folder)[1:]:
             snapshot.unlink()

@@ -23,7 +23,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from kazoo.client import KazooClient
 
-from tests.lab.servers import machines
+from tests.lab.servers import open_machines
 from zkboot.backup import file_selection, tarball
 from zkboot.backup.tarball import WrittenTarball
 from zkboot.errors import DamagedData, UnknownFact
@@ -52,7 +52,7 @@ def no_pauses(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.fixture(scope="module")
 def real(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Real]:
     extra = {"admin.enableServer": False, "preAllocSize": 64}
-    with machines(tmp_path_factory.mktemp("made"), 1, snap_count=40, extra=extra) as (machine,):
+    with open_machines(tmp_path_factory.mktemp("made"), 1, snap_count=40, extra=extra) as (machine,):
         machine.create()
         client = KazooClient(f"{machine.address}:2181")
         client.start()

@@ -6,7 +6,7 @@ import pytest
 from kazoo.client import KazooClient
 from kazoo.exceptions import ConnectionLoss
 
-from tests.lab.servers import DEADLINE, machines
+from tests.lab.servers import TIMEOUT_SECONDS, open_machines
 from zkboot.backup import file_selection
 from zkboot.backup.sequence_verifier import max_loadable_record_bytes
 from zkboot.model import DiskState, Mode
@@ -17,19 +17,19 @@ NODES = 1000
 
 def connected(address: str) -> KazooClient:
     client = KazooClient(f"{address}:2181", timeout=30)
-    client.start(DEADLINE)
+    client.start(TIMEOUT_SECONDS)
     return client
 
 
 def test_no_client_ends_an_ensemble_by_its_own_end(tmp_path: Path) -> None:
-    with machines(tmp_path, 2, jute_maxbuffer=LIMIT, extra={"admin.enableServer": False, "preAllocSize": 64}) as (one, two):
+    with open_machines(tmp_path, 2, jute_maxbuffer=LIMIT, extra={"admin.enableServer": False, "preAllocSize": 64}) as (one, two):
         one.create()
         two.join(one)
         client = connected(one.address)
         made = [
             client.create_async(f"/one-of-very-many-nodes-that-go-with-it-{number}", ephemeral=True) for number in range(NODES)
         ]
-        assert all(answer.get(DEADLINE) for answer in made)
+        assert all(answer.get(TIMEOUT_SECONDS) for answer in made)
         client.stop()
         for machine in (one, two):  # the leader, and the follower that received the record
             after = connected(machine.address)

@@ -16,7 +16,7 @@ from kazoo.security import make_digest_acl
 
 from tests.lab import processes
 from tests.lab.ensemble import client
-from tests.lab.servers import DEADLINE, IDENTITY, PASSWORD, Machine, machines, wait_for
+from tests.lab.servers import IDENTITY, PASSWORD, TIMEOUT_SECONDS, Machine, open_machines, wait_for
 from zkboot.errors import StaleState, UnknownFact, ZkbootError
 from zkboot.model import ClusterIdentity, Configuration, Mode, Reconfiguration, Role, Server
 from zkboot.node_protocols import ConfigurationAndIdentity
@@ -32,12 +32,12 @@ def version(machine: Machine) -> int:
 
 @contextmanager
 def frozen(*some: Machine) -> Iterator[None]:
-    pids = [processes.pid_of(m.root / "run/zookeeper.pid") for m in some]
+    pids = [processes.read_pid_file(m.root / "run/zookeeper.pid") for m in some]
     try:
         processes.freeze(pids)
         yield
     finally:
-        processes.send(pids, signal.SIGCONT)
+        processes.send_signal(pids, signal.SIGCONT)
 
 
 @contextmanager
@@ -61,11 +61,11 @@ def reconfigure_when_in_step(machine: Machine, change: Reconfiguration, through:
 
 
 def test_a_server_with_all_the_connections_that_it_takes_from_this_machine_still_tells_its_mode(tmp_path: Path) -> None:
-    with machines(tmp_path, 1, max_client_cnxns=3) as (one,), ExitStack() as held:
+    with open_machines(tmp_path, 1, max_client_cnxns=3) as (one,), ExitStack() as held:
         one.create()
 
         def connect() -> socket.socket:
-            return held.enter_context(socket.create_connection((one.address, 2181), DEADLINE))
+            return held.enter_context(socket.create_connection((one.address, 2181), TIMEOUT_SECONDS))
 
         def refused() -> bool:
             """Return whether the server refuses a connection from the clients' address.
@@ -87,13 +87,13 @@ def test_a_server_with_all_the_connections_that_it_takes_from_this_machine_still
 
 def test_no_acl_hides_the_members(tmp_path: Path) -> None:
     """Hardening guides limit the ACL of every znode."""
-    with machines(tmp_path, 1) as (one,):
+    with open_machines(tmp_path, 1) as (one,):
         one.create()
         one.server.write_identity_znode(one.address, PASSWORD, IDENTITY)
         before = NodeServer(
             one.settings, password=lambda: pytest.fail("no ACL needs the password yet")
         ).read_configuration_and_identity(one.address)
-        with client_session.open_session(one.address, 2181, DEADLINE, PASSWORD) as admin:
+        with client_session.open_session(one.address, 2181, TIMEOUT_SECONDS, PASSWORD) as admin:
             for path in ("/", "/zookeeper/config", "/zkboot"):
                 admin.client.set_acls(path, [make_digest_acl("admin", "example", all=True)])
         with pytest.raises(ZkbootError, match="an ACL forbids reading /zookeeper/config"):
@@ -105,20 +105,20 @@ def test_no_acl_hides_the_members(tmp_path: Path) -> None:
 
 def test_an_ensemble_in_use_does_not_begin_to_hide_its_members(tmp_path: Path) -> None:
     """A Curator that has taken their addresses would not learn the next ones."""
-    with machines(tmp_path, 1) as (one,):
+    with open_machines(tmp_path, 1) as (one,):
         one.create()
-        with client_session.open_session(one.address, 2181, DEADLINE) as anybody:
+        with client_session.open_session(one.address, 2181, TIMEOUT_SECONDS) as anybody:
             anybody.client.create("/in-use")
             ensemble_requests.write_identity_znode(
-                one.address, 2181, DEADLINE, PASSWORD, IDENTITY, member_subject="CN=member,O=zk"
+                one.address, 2181, TIMEOUT_SECONDS, PASSWORD, IDENTITY, member_subject="CN=member,O=zk"
             )
             assert one.address.encode() in anybody.client.get("/zookeeper/config")[0]
 
 
 def test_no_request_waits_for_a_server_that_has_stopped(tmp_path: Path) -> None:
-    with machines(tmp_path, 1) as (one,):
+    with open_machines(tmp_path, 1) as (one,):
         one.create()
-        with client_session.open_session(one.address, 2181, DEADLINE) as opened:
+        with client_session.open_session(one.address, 2181, TIMEOUT_SECONDS) as opened:
             one.server.stop()
             wait_for("the client to notice", lambda: not opened.client.connected)
             with pytest.raises(UnknownFact, match="its server has stopped"):
@@ -134,11 +134,11 @@ def test_no_session_waits_for_a_server_that_stops_meanwhile() -> None:
 
     threading.Thread(target=stop_after_one_connection).start()
     with pytest.raises(UnknownFact, match="its server has stopped"):
-        ensemble_requests.read_configuration_and_identity(*listener.getsockname(), DEADLINE)
+        ensemble_requests.read_configuration_and_identity(*listener.getsockname(), TIMEOUT_SECONDS)
 
 
 def test_an_ensemble_grows_changes_roles_and_shrinks(tmp_path: Path) -> None:
-    with machines(tmp_path, 3, client_timeout=PATIENCE) as (one, two, three):
+    with open_machines(tmp_path, 3, client_timeout=PATIENCE) as (one, two, three):
         one.create()
         assert one.server.read_configuration_and_identity(one.address).identity is None
         one.server.write_identity_znode(one.address, PASSWORD, IDENTITY)
@@ -181,7 +181,7 @@ def test_an_ensemble_grows_changes_roles_and_shrinks(tmp_path: Path) -> None:
 
 
 def test_beside_a_single_voter_an_observer_cannot_be_promoted_until_it_has_left(tmp_path: Path) -> None:
-    with machines(tmp_path, 2, client_timeout=PATIENCE) as (one, two):
+    with open_machines(tmp_path, 2, client_timeout=PATIENCE) as (one, two):
         one.create()
         after = two.join(one, role=Role.OBSERVER)
         two.wait_for(Mode.OBSERVER)
@@ -193,7 +193,7 @@ def test_beside_a_single_voter_an_observer_cannot_be_promoted_until_it_has_left(
 
 
 def test_the_leaders_own_removal_and_a_role_changed_through_its_own_server_are_seen_to_have_happened(tmp_path: Path) -> None:
-    with machines(tmp_path, 3, client_timeout=PATIENCE) as (one, two, three):
+    with open_machines(tmp_path, 3, client_timeout=PATIENCE) as (one, two, three):
         one.create()
         two.join(one)
         after = three.join(one)
@@ -208,7 +208,7 @@ def test_the_leaders_own_removal_and_a_role_changed_through_its_own_server_are_s
 
 
 def test_answers_count_followers_that_vote(tmp_path: Path) -> None:
-    with machines(tmp_path, 3, client_timeout=PATIENCE) as (one, two, three):
+    with open_machines(tmp_path, 3, client_timeout=PATIENCE) as (one, two, three):
         one.create()
         two.join(one)
         three.follow(one.server.read_configuration_and_identity(one.address).configuration)
@@ -231,7 +231,7 @@ def test_answers_count_followers_that_vote(tmp_path: Path) -> None:
 
 
 def test_a_leader_whose_followers_are_frozen_proves_nothing(tmp_path: Path) -> None:
-    with machines(tmp_path, 2, client_timeout=PATIENCE, sync_limit=300) as (one, two):
+    with open_machines(tmp_path, 2, client_timeout=PATIENCE, sync_limit=300) as (one, two):
         one.create()
         two.join(one)
         one.server.write_identity_znode(one.address, PASSWORD, IDENTITY)
@@ -247,7 +247,7 @@ def test_a_leader_whose_followers_are_frozen_proves_nothing(tmp_path: Path) -> N
 
 
 def test_a_leader_confirms_whose_ensemble_it_leads_to_who_has_no_password(tmp_path: Path) -> None:
-    with machines(tmp_path, 1) as (one,):
+    with open_machines(tmp_path, 1) as (one,):
         one.create()
         with pytest.raises(StaleState, match="is of no cluster, not of"):
             one.server.confirm_quorum(one.address, IDENTITY)
@@ -258,7 +258,7 @@ def test_a_leader_confirms_whose_ensemble_it_leads_to_who_has_no_password(tmp_pa
 
 
 def test_the_identity_is_world_readable_and_the_super_users_to_write_and_never_goes_back(tmp_path: Path) -> None:
-    with machines(tmp_path, 1) as (one,):
+    with open_machines(tmp_path, 1) as (one,):
         one.create()
         one.server.write_identity_znode(one.address, PASSWORD, IDENTITY)
         newer = IDENTITY._replace(generation=2)
@@ -271,7 +271,7 @@ def test_the_identity_is_world_readable_and_the_super_users_to_write_and_never_g
             one.server.write_identity_znode(one.address, PASSWORD, IDENTITY)
         with pytest.raises(ZkbootError, match=r"c0ffee.*another"):
             one.server.write_identity_znode(one.address, PASSWORD, ClusterIdentity("another", 9))
-        with client(one.address, DEADLINE) as anyone:
+        with client(one.address, TIMEOUT_SECONDS) as anyone:
             assert b"c0ffee" in anyone.get("/zkboot")[0]
             with pytest.raises(NoAuthError):
                 anyone.set("/zkboot", b"")

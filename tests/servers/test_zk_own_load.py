@@ -10,9 +10,9 @@ import pytest
 from kazoo.exceptions import KazooException
 
 from tests.lab import ensemble
-from tests.lab.gray import create_container_as_go_does, falsify
-from tests.lab.servers import Machine, machines
-from tests.lab.settings import SMALL_JVM
+from tests.lab.gray import create_container_as_go_does, falsify_log_entry
+from tests.lab.servers import Machine, open_machines
+from tests.lab.settings import SMALL_JVM_FLAGS
 from zkboot.model import ClusterIdentity, Configuration, Mode
 from zkboot.zookeeper.data import startup_digest_check
 
@@ -37,8 +37,8 @@ def restore(machine: Machine, generation: int) -> int:
 
 @pytest.mark.slow
 def test_a_load_finds_a_wrong_tree_but_not_a_charset_or_a_container(tmp_path: Path) -> None:
-    with machines(tmp_path, 1, jvm_flags=(*SMALL_JVM, "-Dfile.encoding=US-ASCII")) as (old,):
-        one = Machine(tmp_path, 1, jvm_flags=(*SMALL_JVM, "-Dfile.encoding=UTF-8"))
+    with open_machines(tmp_path, 1, jvm_flags=(*SMALL_JVM_FLAGS, "-Dfile.encoding=US-ASCII")) as (old,):
+        one = Machine(tmp_path, 1, jvm_flags=(*SMALL_JVM_FLAGS, "-Dfile.encoding=UTF-8"))
         one.address = old.address
         old.create()
         with ensemble.client(old.address) as client:
@@ -57,7 +57,7 @@ def test_a_load_finds_a_wrong_tree_but_not_a_charset_or_a_container(tmp_path: Pa
         with ensemble.client(one.address) as client:
             zxid = client.set("/precious", b"the whole truth").mzxid
         one.kill()
-        falsify(one.data, b"the whole truth")
+        falsify_log_entry(one.data, b"the whole truth")
         assert restore(one, 4) == zxid
         assert "Digest in log" not in one.log()
 
@@ -109,7 +109,7 @@ def all_kinds_of_writes(address: str) -> Iterator[None]:
     ids=["copied snapshots", "fuzzy snapshots", "no digests"],
 )
 def test_a_right_tree_is_never_found_wrong(tmp_path: Path, settings: dict[str, object]) -> None:
-    with machines(tmp_path, 2, **settings) as (leader, other):
+    with open_machines(tmp_path, 2, **settings) as (leader, other):
         leader.create()
         members = leader.server.read_configuration_and_identity(leader.address).configuration
         trails = []
@@ -120,7 +120,7 @@ def test_a_right_tree_is_never_found_wrong(tmp_path: Path, settings: dict[str, o
                 other.disk.quarantine_data()
                 other.follow(members)
                 reached = leader.server.query_stats(frozenset({leader.address}))[leader.address].zxid + 2500
-                other.wait("more writes", lambda zxid=reached: (now := ensemble.ask(other.address)) and now.zxid > zxid)
+                other.wait("more writes", lambda zxid=reached: (now := ensemble.query_srvr(other.address)) and now.zxid > zxid)
                 other.kill()
                 other.follow(members)
                 trails.append((other.data / startup_digest_check.TRACE_FILE).read_text())

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab.servers import IDENTITY, PASSWORD, machines
+from tests.lab.servers import IDENTITY, PASSWORD, open_machines
 from zkboot.model import Reconfiguration
 from zkboot.zookeeper.config import dynamic_config, pending_config
 
@@ -46,7 +46,7 @@ def test_a_power_cut_that_takes_a_commit_back_leaves_the_proposal(tmp_path: Path
     with image.open("wb") as file:
         file.truncate(64 << 20)
     run("mkfs.ext4", "-q", image)
-    with mounted(image, tmp_path / "1/conf"), machines(tmp_path, 2) as (one, two):
+    with mounted(image, tmp_path / "1/conf"), open_machines(tmp_path, 2) as (one, two):
         one.create()
         one.server.write_identity_znode(one.address, PASSWORD, IDENTITY)
         two.follow(one.server.read_configuration_and_identity(one.address).configuration)

@@ -11,7 +11,7 @@ import pytest
 from kazoo.client import KazooClient
 from kazoo.exceptions import KazooException, NodeExistsError
 
-from tests.lab.servers import Machine, machines, wait_for
+from tests.lab.servers import Machine, open_machines, wait_for
 from zkboot.model import DiskState, Mode
 
 MOST = 10  # times that the disk is filled; the first write without room tears the log, unless it ends with a page
@@ -20,7 +20,7 @@ MOST = 10  # times that the disk is filled; the first write without room tears t
 @pytest.fixture
 def machine(tmp_path: Path) -> Iterator[Machine]:
     """A machine whose data is on a file system of 16 MB."""
-    with machines(tmp_path, 1) as (made,):
+    with open_machines(tmp_path, 1) as (made,):
         volume = made.root / "zookeeper"
         volume.mkdir(parents=True)
         mount = ["mount", "-t", "tmpfs", "-o", "size=16m", "zkboot-test", str(volume)]

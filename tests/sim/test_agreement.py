@@ -9,7 +9,7 @@ import pytest
 from _pytest.mark import ParameterSet
 
 from tests.lab.sim import members
-from tests.lab.sim.agreement import SCENARIOS, Scenario
+from tests.lab.sim.conformance_scenarios import SCENARIOS, Scenario
 
 
 def cases() -> list[ParameterSet]:
@@ -19,8 +19,8 @@ def cases() -> list[ParameterSet]:
 @pytest.mark.slow
 @pytest.mark.parametrize("scenario", cases())
 def test_the_simulated_zookeeper_does_as_the_real_one(scenario: Scenario, tmp_path: Path) -> None:
-    with members.simulated(scenario.members) as players:
+    with members.simulated_members(scenario.members) as players:
         simulated = scenario.play(*players)
-    with members.real(tmp_path, scenario.members) as players:
+    with members.real_members(tmp_path, scenario.members) as players:
         real = scenario.play(*players)
     assert simulated == real

@@ -53,5 +53,5 @@ def test_a_copy_that_is_unreadable_or_a_moment_ahead_stops_nothing(
 ) -> None:
     monkeypatch.setattr(NodeBackups, "find_newer_in_copy_bucket", copy, raising=False)
     lose_members(directed, 3)
-    directed.ends_well()
+    directed.assert_recovers()
     assert directed.record().generation == 2 and any(note in line for line in directed.sim.story)

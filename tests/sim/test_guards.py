@@ -22,13 +22,13 @@ def test_a_person_on_a_node_that_is_cut_off_does_not_replace_those_who_serve(dir
     directed.run(30)
     assert directed.serves(*others)
     sim = directed.sim
-    sim.type_in(alone, "reseed")
+    sim.run_operator_command(alone, "reseed")
     directed.run(30)
     assert any("may serve without being seen from here: nothing was done" in line for line in sim.story), "\n".join(
         sim.story[-20:]
     )
     assert directed.record().generation == 1 and directed.serves(*others)
-    directed.ends_well()
+    directed.assert_recovers()
     assert not sim.ledger.excused
 
 
@@ -39,7 +39,7 @@ def test_a_member_that_nobody_has_taken_in_leaves_before_it_goes(directed: Direc
     writes.
     """
     sim = directed.sim
-    first, *others = nodes = adopting.built_by_others(sim, 3)
+    first, *others = nodes = adopting.start_unmanaged_ensemble(sim, 3)
     for node in others:
         node.machine.known_at = math.inf
     adopting.adopt_server(sim, first, nodes)
@@ -56,7 +56,7 @@ def test_a_member_that_nobody_has_taken_in_leaves_before_it_goes(directed: Direc
     sim.boot(first)
     directed.wait(lambda: all(node.gone for node in others), "both have left and gone")
     assert directed.serves(first)
-    directed.ends_well()
+    directed.assert_recovers()
     assert not sim.ledger.excused
 
 
@@ -82,7 +82,7 @@ def test_a_server_whose_generation_is_over_stops_before_it_takes_over_what_came_
         directed.sim.power_off(node)
     old.aws, directed.sim.islands = True, {}
     directed.wait(lambda: old.process() is None, "its server is stopped")
-    directed.ends_well()
+    directed.assert_recovers()
     assert [kept.about.zxid for kept in old.files.archives] == [held]
 
 
@@ -97,7 +97,7 @@ def test_nobody_creates_beside_what_others_built_on_disks_that_had_registered(di
     sim.fleet.frozen = True
     nodes = list(sim.nodes.values())
     directed.wait(lambda: all(node.files.promised and "3 of 4 instances registered" in node.said for node in nodes), "three wait")
-    adopting.set_up(sim, nodes)
+    adopting.set_up_by_hand(sim, nodes)
     directed.wait(lambda: sim.leader() is not None, "they serve")
     sim.fleet.frozen = False
     directed.run(60)
@@ -141,14 +141,14 @@ def test_a_reseed_that_the_halt_names_is_accepted_where_the_data_lies_in_an_arch
     directed.terminate(*others)
     source = f"{sim.settings.backup.prefix}{sim.backups.made[0].about.name}"
     archived = directed.hold(kept, "before claim")
-    sim.type_in(other, "restore", source=source)
+    sim.run_operator_command(other, "restore", source=source)
     directed.wait(lambda: archived.there, "it has archived what it held", 90)
     directed.terminate(other)
     directed.release(archived)
     directed.wait(lambda: f"`zkboot reseed` on {kept.id}" in kept.said, "the halt names it", 120)
-    sim.type_in(kept, "reseed")
+    sim.run_operator_command(kept, "reseed")
     directed.wait(lambda: directed.serves(kept), "it goes on from its archive")
-    directed.ends_well()
+    directed.assert_recovers()
 
 
 def test_a_member_stays_when_those_it_left_have_lost_their_disks_since_it_looked(directed: Director) -> None:
@@ -168,7 +168,7 @@ def test_a_member_stays_when_those_it_left_have_lost_their_disks_since_it_looked
     directed.release(looked)
     directed.wait(lambda: "the ensemble that this node has left no longer serves" in leaves.said, "it stays")
     assert not leaves.gone
-    directed.ends_well()
+    directed.assert_recovers()
 
 
 def test_what_is_acknowledged_until_the_last_server_stops_is_in_the_last_backup(directed: Director) -> None:
@@ -184,7 +184,7 @@ def test_what_is_acknowledged_until_the_last_server_stops_is_in_the_last_backup(
     directed.wait(lambda: last.gone, "it goes")
     assert len(sim.backups.made) == 2
     sim.scale(3)
-    directed.ends_well()
+    directed.assert_recovers()
     assert not sim.ledger.excused
 
 
@@ -202,7 +202,7 @@ def test_a_survivor_that_was_to_reseed_when_the_group_goes_to_zero_is_backed_up(
     directed.release(named)
     directed.wait(lambda: survivor.gone, "it goes")
     sim.scale(3)
-    directed.ends_well()
+    directed.assert_recovers()
     assert not sim.ledger.excused
 
 
@@ -210,7 +210,7 @@ def test_who_took_the_data_over_since_its_disk_was_seen_empty_is_not_let_go(dire
     """The joiner's server receives the data while the joiner's turn is paused. Then the only voter is terminated."""
     sim = directed.sim
     (voter,) = directed.grow(1)
-    joiner = directed.another(desired=2)
+    joiner = directed.launch_another(desired=2)
     started = directed.reach(joiner, "after start")
     sim.part(joiner)
     looks = directed.hold(joiner, "process")
@@ -234,7 +234,7 @@ def test_who_holds_the_data_stays_where_instances_are_wanted_again(directed: Dir
     sim.scale(3)
     directed.run(30)
     directed.release(backs_up)
-    directed.ends_well()
+    directed.assert_recovers()
     assert sim.settled() and last.gone and directed.record().generation == 1, "\n".join(sim.story[-30:])
 
 
@@ -249,9 +249,9 @@ def test_a_seed_that_ended_before_it_held_an_id_is_found_dead_when_ec2_has_forgo
     directed.reach(seed, "before claim", 120)
     sim.scale(0)
     directed.terminate(seed)
-    directed.run(sim.fleet.remembers + 30)
+    directed.run(sim.fleet.lists_terminated_seconds + 30)
     sim.scale(3)
-    directed.ends_well()
+    directed.assert_recovers()
 
 
 def test_a_survivor_acknowledges_nothing_between_its_naming_and_its_fence(directed: Director) -> None:
@@ -265,7 +265,7 @@ def test_a_survivor_acknowledges_nothing_between_its_naming_and_its_fence(direct
     directed.run(30)
     assert len(directed.sim.ledger.acknowledged) == acknowledged and survivor.process() is None
     directed.release(named)
-    directed.ends_well()
+    directed.assert_recovers()
 
 
 def test_the_last_of_an_ensemble_that_was_adopted_by_halves_goes_on(directed: Director) -> None:
@@ -274,7 +274,7 @@ def test_the_last_of_an_ensemble_that_was_adopted_by_halves_goes_on(directed: Di
     All data is on a disk that names no cluster.
     """
     sim = directed.sim
-    first, other, last = nodes = adopting.built_by_others(sim, 3)
+    first, other, last = nodes = adopting.start_unmanaged_ensemble(sim, 3)
     adopting.adopt_server(sim, first, nodes)
     directed.run(5)
     directed.terminate(first, other)
@@ -284,7 +284,7 @@ def test_the_last_of_an_ensemble_that_was_adopted_by_halves_goes_on(directed: Di
         directed.run(2)
         sim.ensemble.end(last.address, silent=False)
     directed.wait(lambda: directed.serves(last), "it goes on", 120)
-    directed.ends_well()
+    directed.assert_recovers()
     leader = sim.leader()
     assert leader is not None and set(sim.ledger.acknowledged) <= leader.files.writes(), "\n".join(sim.story[-40:])
 
@@ -319,7 +319,7 @@ def test_a_server_that_ends_at_each_start_is_started_less_often(directed: Direct
     assert len(starts) <= 12 and "has ended soon after each of its last" in node.said, "\n".join(sim.story[-20:])
     assert node.last is not None and node.last.decision.code == "crash_loop"
     sim.ensemble.start = start  # type: ignore[method-assign]
-    directed.ends_well()
+    directed.assert_recovers()
     assert sim.settled()
 
 
@@ -330,7 +330,7 @@ def test_the_record_follows_once_the_group_before_has_shut_down(directed: Direct
     """
     sim = directed.sim
     [last] = directed.grow(1)
-    new = directed.another(2)
+    new = directed.launch_another(2)
     record, etag = records.read_record(sim.bucket, "c") or (None, "")
     assert record is not None
     before = record.scope._replace(group="before")

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.lab.sim.director import Director
-from tests.lab.sim.node import Link, Node
+from tests.lab.sim.node import Node, NodeLink
 from tests.sim.shared import leader_last, server
 from zkboot import model, policy
 from zkboot.errors import AccessDenied
@@ -27,7 +27,7 @@ def test_only_the_half_dead_are_restarted(directed: Director, nodes: list[Node],
     servers = list(map(server, nodes))
     for number in sick:
         servers[number].gray = gray
-    directed.ends_well()
+    directed.assert_recovers()
     assert [number for number, one in enumerate(servers) if not one.alive] == sick
     assert [number for number, node in enumerate(nodes) if node.files.notes["impaired"]] == sick
 
@@ -114,13 +114,13 @@ def test_a_minority_may_fail_again_after_hosts_that_ec2_cannot_terminate_are_rep
     assert sim.leader() is not None
     for node in nodes:
         sim.boot(node)
-    directed.ends_well()
+    directed.assert_recovers()
     assert directed.record().generation == 1
 
 
 @pytest.mark.parametrize("fault", ["stuck", "off"])
 def test_the_leader_watches_an_observer_that_does_not_serve(directed: Director, nodes: list[Node], fault: str) -> None:
-    leader, spare = nodes[2], directed.another(4)
+    leader, spare = nodes[2], directed.launch_another(4)
     directed.wait(lambda: "serves as observer" in spare.said, "a spare")
     pause.begin_pause(leader.world, "c", 3600)
     if fault == "off":
@@ -154,7 +154,7 @@ def test_one_member_with_a_read_only_disk_is_replaced_and_no_second_one(
 ) -> None:
     nodes[0].files.damaged = nodes[0].files.torn = torn
     read_only(directed, nodes[0])
-    directed.ends_well()
+    directed.assert_recovers()
     read_only(directed, nodes[1])
     directed.run(100)
     assert nodes[0].gone and nodes[1].machine.lifecycle == "InService"
@@ -164,7 +164,7 @@ def test_one_member_with_a_read_only_disk_is_replaced_and_no_second_one(
 def test_what_keeps_a_member_from_its_replacement(
     directed: Director, nodes: list[Node], guard: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def deny(self: Link) -> None:
+    def deny(self: NodeLink) -> None:
         raise AccessDenied("AccessDenied")
 
     sim = directed.sim
@@ -179,7 +179,7 @@ def test_what_keeps_a_member_from_its_replacement(
     elif guard == "another is down":
         sim.power_off(nodes[1])
     else:
-        monkeypatch.setattr(Link, "set_instance_unhealthy", deny)
+        monkeypatch.setattr(NodeLink, "set_instance_unhealthy", deny)
     directed.run(60)
     assert nodes[0].machine.lifecycle == "InService"
     assert sum("set-instance-health" in line for line in sim.story) == (guard == "no right")
@@ -188,15 +188,15 @@ def test_what_keeps_a_member_from_its_replacement(
 def test_the_successor_of_one_of_two_that_hang_gives_the_command(directed: Director, nodes: list[Node]) -> None:
     directed.sim.power_off(nodes[1])
     directed.terminate(nodes[0])
-    new = directed.another(3)
+    new = directed.launch_another(3)
     directed.wait(lambda: f"`aws ec2 terminate-instances --instance-ids {nodes[1].id}`" in new.said, "the command", 120)
     directed.terminate(nodes[1])
-    directed.ends_well()
+    directed.assert_recovers()
 
 
 def test_a_server_is_not_restarted_while_it_loads(directed: Director, nodes: list[Node], monkeypatch: pytest.MonkeyPatch) -> None:
-    sim, process, until = directed.sim, Link.inspect_process, directed.sim.now + 100
-    monkeypatch.setattr(Link, "inspect_process", lambda self: process(self)._replace(io_bytes=int(min(sim.now, until) * 5e6)))
+    sim, process, until = directed.sim, NodeLink.inspect_process, directed.sim.now + 100
+    monkeypatch.setattr(NodeLink, "inspect_process", lambda self: process(self)._replace(io_bytes=int(min(sim.now, until) * 5e6)))
     sim.ensemble.end(nodes[0].address, silent=False)
     sim.ensemble.start(nodes[0].id, nodes[0].address, nodes[0].files)
     loading = server(nodes[0])
@@ -209,13 +209,13 @@ def test_a_server_is_not_restarted_while_it_loads(directed: Director, nodes: lis
 def test_a_server_is_restarted_only_if_it_does_not_even_answer_late(
     directed: Director, nodes: list[Node], monkeypatch: pytest.MonkeyPatch, answers: bool
 ) -> None:
-    process, slow = Link.inspect_process, server(nodes[0])
+    process, slow = NodeLink.inspect_process, server(nodes[0])
 
-    def late(self: Link, patient: bool = False) -> model.ServerProcess:
+    def late(self: NodeLink, patient: bool = False) -> model.ServerProcess:
         in_time = self.node.process() is not slow or (patient and answers)
         return process(self) if in_time else process(self)._replace(mode=model.Mode.NONE, unresponsive=True)
 
-    monkeypatch.setattr(Link, "inspect_process", late)
+    monkeypatch.setattr(NodeLink, "inspect_process", late)
     directed.run(3 * directed.sim.settings.timing.start_limit)
     assert slow.alive == answers
 
@@ -223,10 +223,10 @@ def test_a_server_is_restarted_only_if_it_does_not_even_answer_late(
 def test_a_full_heap_is_named_after_the_next_start_too(
     directed: Director, nodes: list[Node], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    process = Link.inspect_process
-    monkeypatch.setattr(Link, "inspect_process", lambda self: process(self)._replace(out_of_memory=not self.node.process()))
+    process = NodeLink.inspect_process
+    monkeypatch.setattr(NodeLink, "inspect_process", lambda self: process(self)._replace(out_of_memory=not self.node.process()))
     directed.sim.ensemble.end(nodes[0].address, silent=False)
-    directed.ends_well()
+    directed.assert_recovers()
     assert ["out of memory" in node.said for node in nodes] == [True, False, False]
 
 
@@ -248,6 +248,6 @@ def test_a_member_that_has_left_stays_while_dns_may_name_it(directed: Director, 
     sim.settings = sim.settings._replace(dns=sim.settings.dns._replace(name=name))
     directed.grow(5)
     sim.scale(3)
-    directed.ends_well()
+    directed.assert_recovers()
     assert len(sim.living()) == 3
     assert any("until DNS no longer names it" in line for line in sim.story) == bool(name)

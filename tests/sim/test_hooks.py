@@ -3,7 +3,7 @@
 import pytest
 
 from tests.lab.sim.director import Director
-from tests.lab.sim.node import Link
+from tests.lab.sim.node import NodeLink
 from zkboot.loop import lifecycle_hooks
 from zkboot.world import HookWaitPeriod
 
@@ -19,7 +19,7 @@ def test_only_an_instance_that_is_going_is_said_to_be_terminated(
     directed: Director, monkeypatch: pytest.MonkeyPatch, terminating: bool, told: str
 ) -> None:
     """One that comes into service has a hook that ends, too."""
-    monkeypatch.setattr(Link, "get_hook_wait_period", lambda self, hook: HookWaitPeriod(0.0, 3600.0))
+    monkeypatch.setattr(NodeLink, "get_hook_wait_period", lambda self, hook: HookWaitPeriod(0.0, 3600.0))
     (node,) = directed.grow(1)
     assert node.last is not None and node.last.observation is not None
     assert (

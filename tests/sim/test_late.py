@@ -3,7 +3,7 @@
 from contextlib import suppress
 
 from tests.lab.sim.director import Director
-from tests.lab.sim.ensemble import Lost
+from tests.lab.sim.ensemble import ConnectionLost
 from tests.sim.shared import leader_last
 from zkboot.model import Reconfiguration, ReportedState, Role
 from zkboot.operator import forced_recovery
@@ -17,14 +17,14 @@ def test_nobody_promises_an_empty_disk_that_its_server_has_filled_since(directed
     """
     sim = directed.sim
     (first,) = directed.grow(1)
-    joiner = directed.another(3)
+    joiner = directed.launch_another(3)
     starts = directed.reach(joiner, "before start")
     sim.part(joiner)
     directed.release(starts)
     stop = directed.reach(joiner, "before stop")
     sim.islands = {}
     directed.wait(lambda: joiner.files.loadable, "it has the data after all")
-    other = directed.another(3)
+    other = directed.launch_another(3)
     directed.wait(lambda: (leader := sim.leader()) is not None and len(leader.committed.voters) == 3, "both are let in")
     sim.part(other)
     directed.run(4)
@@ -37,7 +37,7 @@ def test_nobody_promises_an_empty_disk_that_its_server_has_filled_since(directed
     directed.run(120)
     assert directed.record().generation == 1, "the two elect when it is back"
     sim.boot(joiner)
-    directed.ends_well()
+    directed.assert_recovers()
 
 
 def test_a_promise_made_for_a_command_that_was_withdrawn_is_no_lost_disk(directed: Director) -> None:
@@ -45,7 +45,7 @@ def test_a_promise_made_for_a_command_that_was_withdrawn_is_no_lost_disk(directe
     holds_most, behind, typing = leader_last(directed.grow(3), directed)
     sim.part(behind)
     directed.run(5)
-    sim.type_in(typing, "create", live=True)
+    sim.run_operator_command(typing, "create", live=True)
     directed.wait(
         lambda: directed.reports(holds_most, ReportedState.STOPPED) and directed.reports(behind, ReportedState.STOPPED),
         "both have stopped",
@@ -59,7 +59,7 @@ def test_a_promise_made_for_a_command_that_was_withdrawn_is_no_lost_disk(directe
     directed.run(120)
     assert directed.record().generation == 1
     sim.boot(holds_most)
-    directed.ends_well()
+    directed.assert_recovers()
 
 
 def test_what_a_dead_leader_had_proposed_to_nobody_replaces_no_majority(directed: Director) -> None:
@@ -76,7 +76,7 @@ def test_what_a_dead_leader_had_proposed_to_nobody_replaces_no_majority(directed
     alone, one, two = sorted((by_address[v.address] for v in old.voters), key=lambda n: n.address != leader.address)
     proposed = by_address[old.observers[-1].address]
     line = next(server for server in old.servers if server.address == proposed.address)
-    with suppress(Lost):
+    with suppress(ConnectionLost):
         joining = (line._replace(role=Role.PARTICIPANT),)
         leaving = tuple(v.id for v in old.voters if v.address == two.address)
         sim.ensemble.reconfigure(leader, Reconfiguration(joining, leaving, old.version), set(by_address))
@@ -89,7 +89,7 @@ def test_what_a_dead_leader_had_proposed_to_nobody_replaces_no_majority(directed
     directed.run(60)
     assert directed.record().generation == 1, "two of three voters live"
     sim.islands = {}
-    directed.ends_well()
+    directed.assert_recovers()
 
 
 def test_a_restart_writes_no_configuration_over_a_newer_one(directed: Director) -> None:
@@ -97,7 +97,7 @@ def test_a_restart_writes_no_configuration_over_a_newer_one(directed: Director) 
     sim = directed.sim
     late, other, _ = leader_last(directed.grow(3), directed)
     sim.part(late)
-    spare = directed.another(4)
+    spare = directed.launch_another(4)
     directed.wait(lambda: "a spare" in spare.said, "a change without it")
     stop = directed.reach(late, "before stop", 120)
     sim.islands = {}
@@ -109,7 +109,7 @@ def test_a_restart_writes_no_configuration_over_a_newer_one(directed: Director) 
     directed.release(stop)
     directed.run(10)
     sim.islands = {}
-    directed.ends_well()
+    directed.assert_recovers()
 
 
 def test_a_record_written_over_another_begins_no_second_ensemble(directed: Director) -> None:
@@ -136,4 +136,4 @@ def test_a_record_written_over_another_begins_no_second_ensemble(directed: Direc
     directed.wait(lambda: "its record was overwritten: put back its last version" in second.node.said, "it is told")
     assert second.node.process() is None and directed.serves(first.node)
     put_over(key, own.body)
-    directed.ends_well()
+    directed.assert_recovers()

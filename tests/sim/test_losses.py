@@ -36,7 +36,7 @@ def test_a_seed_ends_the_sessions_once_although_its_power_is_cut(directed: Direc
         directed.sim.fleet.terminate(node.machine)
     directed.reach(seed, point)
     directed.sim.power_off(seed)
-    directed.ends_well()
+    directed.assert_recovers()
     assert rewinds(directed) == 1 and f"writes after transaction {zxid:#x} may be missing" in data_loss.describe_data_losses(
         directed.record()
     )
@@ -48,7 +48,7 @@ def test_the_ledger_notices_clients_that_are_not_told(directed: Director, monkey
     for node in behind(directed)[1:]:
         directed.sim.fleet.terminate(node.machine)
     with pytest.raises(AssertionError, match="clients keep their sessions"):
-        directed.ends_well()
+        directed.assert_recovers()
 
 
 # --- shutdowns in order
@@ -63,7 +63,7 @@ def shut_down(d: Director, *nodes: Node) -> None:
 
 def ends_whole(d: Director) -> bool:
     """Return whether zkboot says that nothing was lost, after checking that this is true."""
-    d.ends_well()
+    d.assert_recovers()
     whole, leader = "nothing was lost" in data_loss.describe_data_losses(d.record()), d.sim.leader()
     assert leader is not None and rewinds(d) == (not whole), "\n".join(d.sim.story[-40:])
     assert not whole or d.sim.ledger.acknowledged.keys() <= leader.files.writes()
@@ -87,7 +87,7 @@ def test_nothing_is_lost_if_the_ends_of_a_majority_are_known(
 
 def test_two_survivors_of_four_voters_have_every_write(directed: Director) -> None:
     nodes = directed.grow(3)
-    directed.another(5)
+    directed.launch_another(5)
     directed.wait(lambda: (leader := directed.sim.leader()) and len(leader.committed.voters) == 4, "four voters")
     directed.run(5)
     directed.terminate(*nodes[:2])
@@ -98,10 +98,10 @@ def test_a_restored_generation_that_has_sent_nothing_is_restored_again(directed:
     (first,) = directed.grow(1)
     directed.back_up()
     directed.terminate(first)
-    second = directed.another(1)
+    second = directed.launch_another(1)
     directed.wait(lambda: directed.record().created == (1, 2), "the second generation")
     directed.terminate(second)
-    third = directed.another(1)
+    third = directed.launch_another(1)
     directed.wait(lambda: directed.serves(third), "the third generation")
     assert not ends_whole(directed)
 
@@ -172,8 +172,8 @@ def test_a_group_that_was_scaled_to_zero_comes_back_whatever_the_age(
     with monkeypatch.context() as patch:
         patch.setattr(type(sim.settings), "limits", lambda self: limits)
         sim.scale(3)
-        directed.ends_well()
-    assert ends_whole(directed) if any_age else sim.halted_rightly()
+        directed.assert_recovers()
+    assert ends_whole(directed) if any_age else sim.is_halt_justified()
 
 
 @pytest.mark.parametrize("whole", [True, False], ids=["the end", "the backup alone"])
@@ -193,7 +193,7 @@ def test_the_proof_counts_for_the_restore_that_answers_a_halt(
     assert seen is not None and isinstance(seen.backup, BackupSummary)
     end = seen.backup
     assert not data_loss.backup_is_lossless(ClusterView(seen), end._replace(identity=end.identity._replace(cluster_id="another")))
-    sim.type_in(node, "restore", source=sim.backups.prefix + (end.source_name if whole else end.name))
+    sim.run_operator_command(node, "restore", source=sim.backups.prefix + (end.source_name if whole else end.name))
     directed.wait(lambda: directed.record().generation == 2, "the next generation")
     assert ends_whole(directed) == whole
 
@@ -232,7 +232,7 @@ def test_the_proved_end_outlives_a_seed_whose_host_fails(directed: Director, poi
     directed.back_up()
     directed.run(5)
     shut_down(directed, *old)
-    seed = directed.another(1)
+    seed = directed.launch_another(1)
     directed.reach(seed, point)
     first = directed.record().origin
     directed.sim.power_off(seed)
@@ -246,11 +246,11 @@ def test_the_proved_end_outlives_a_seed_whose_host_fails(directed: Director, poi
 def test_a_loss_stays_visible_after_a_generation_that_loses_nothing(directed: Director) -> None:
     for node in behind(directed)[1:]:
         directed.sim.fleet.terminate(node.machine)
-    directed.ends_well()
+    directed.assert_recovers()
     lost = data_loss.describe_data_losses(directed.record())
     directed.back_up()
     shut_down(directed, *directed.sim.living())
-    directed.ends_well()
+    directed.assert_recovers()
     record = directed.record()
     assert record.origin is not None and record.origin.whole and "may be missing" in lost
     assert lost in data_loss.describe_data_losses(record) and "nothing was lost" not in data_loss.describe_data_losses(record)

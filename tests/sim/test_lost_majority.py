@@ -5,8 +5,8 @@ from collections.abc import Iterable
 import pytest
 
 from tests.lab.sim import adopting
-from tests.lab.sim.director import Director, Hold
-from tests.lab.sim.node import Link, Node
+from tests.lab.sim.director import Breakpoint, Director
+from tests.lab.sim.node import Node, NodeLink
 from tests.sim.shared import leader_last
 from zkboot.model import Role
 from zkboot.node_protocols import ServerStats
@@ -45,7 +45,7 @@ def test_who_seeded_once_and_has_joined_since_keeps_its_promise(directed: Direct
     directed.run(5)
     directed.release(judge)
     directed.run(10)
-    directed.ends_well()
+    directed.assert_recovers()
 
 
 def test_what_a_member_archived_to_join_again_is_gone_on_from(directed: Director) -> None:
@@ -63,7 +63,7 @@ def test_what_a_member_archived_to_join_again_is_gone_on_from(directed: Director
     archived = directed.reach(kept, "after archive", 120)
     directed.terminate(*others)
     directed.release(archived)
-    directed.ends_well()
+    directed.assert_recovers()
 
 
 def test_a_reseed_from_an_archive_does_not_take_the_lesser_disk(directed: Director) -> None:
@@ -75,13 +75,13 @@ def test_a_reseed_from_an_archive_does_not_take_the_lesser_disk(directed: Direct
     sim.backups.damaged.add(damaged)
     directed.run(3)
     unpacked = unpacks_a_newer_backup(directed, behind, others)
-    other = directed.another(3)
+    other = directed.launch_another(3)
     directed.wait(lambda: other.said, "another is there")
-    sim.type_in(other, "restore", source=f"{sim.settings.backup.prefix}{damaged}")
+    sim.run_operator_command(other, "restore", source=f"{sim.settings.backup.prefix}{damaged}")
     directed.wait(lambda: directed.record().intent, "it stands in the record")
     directed.release(unpacked)
     directed.wait(lambda: directed.record().generation == 4, "somebody goes on", 120)
-    directed.ends_well()
+    directed.assert_recovers()
 
 
 def test_a_server_that_an_operator_starts_during_a_restore_is_stopped_before_its_data_is_archived(directed: Director) -> None:
@@ -94,10 +94,10 @@ def test_a_server_that_an_operator_starts_during_a_restore_is_stopped_before_its
     directed.release(unpacked)
     directed.wait(lambda: archives.there, "it archives its data")
     assert behind.process() is None
-    directed.ends_well()
+    directed.assert_recovers()
 
 
-def unpacks_a_newer_backup(directed: Director, behind: Node, others: Iterable[Node]) -> Hold:
+def unpacks_a_newer_backup(directed: Director, behind: Node, others: Iterable[Node]) -> Breakpoint:
     """Return the node's pause after it has unpacked a backup that is newer than its disk. The others are lost."""
     directed.sim.power_off(behind)
     directed.run(10)
@@ -118,7 +118,7 @@ def archived_before(directed: Director) -> Node:
     directed.terminate(*rest)
     sim.fleet.desired = 1  # so the seed alone completes the creation
     archived = directed.hold(kept, "before claim")
-    sim.type_in(other, "reseed", live=True)
+    sim.run_operator_command(other, "reseed", live=True)
     directed.wait(lambda: archived.there and sim.created() and directed.record().generation == 2, "it is created", 120)
     directed.terminate(other)
     directed.release(archived)
@@ -128,23 +128,23 @@ def archived_before(directed: Director) -> Node:
 
 def test_a_person_goes_back_to_an_archive_of_before_where_nothing_else_is_left(directed: Director) -> None:
     kept = archived_before(directed)
-    directed.sim.type_in(kept, "reseed")
+    directed.sim.run_operator_command(kept, "reseed")
     directed.wait(lambda: directed.serves(kept), "it goes on from its archive")
-    directed.ends_well()
+    directed.assert_recovers()
 
 
 def test_a_persons_reseed_from_an_archive_outlasts_a_failed_read(directed: Director) -> None:
     """The archived data is back on the disk, with a generation older than the last created one. AWS does not answer once."""
     kept = archived_before(directed)
     brought = directed.hold(kept, "after bring back")
-    directed.sim.type_in(kept, "reseed")
+    directed.sim.run_operator_command(kept, "reseed")
     directed.wait(lambda: brought.there, "it brings its archive back")
     kept.aws = False
     directed.release(brought)
     directed.run(3)
     kept.aws = True
     directed.wait(lambda: directed.serves(kept), "it goes on")
-    directed.ends_well()
+    directed.assert_recovers()
 
 
 def test_members_outside_the_group_of_whom_nobody_asked_are_not_dead(directed: Director) -> None:
@@ -153,7 +153,7 @@ def test_members_outside_the_group_of_whom_nobody_asked_are_not_dead(directed: D
     The first member is adopted, then cut off, and AWS answers it only from time to time.
     """
     sim = directed.sim
-    first, *others = nodes = adopting.built_by_others(sim, 3)
+    first, *others = nodes = adopting.start_unmanaged_ensemble(sim, 3)
     for node in others:
         node.machine.lifecycle = ""
     adopting.adopt_server(sim, first, nodes)
@@ -196,20 +196,20 @@ def test_the_last_living_member_waits_for_nobody(directed: Director) -> None:
     directed.terminate(*others)
     directed.wait(lambda: directed.record().generation == 2, "the last member goes on")
     assert not any(f"{last.id}: " in line and "waiting at least" in line for line in sim.story), "\n".join(sim.story)
-    directed.ends_well()
+    directed.assert_recovers()
 
 
 def test_the_servers_of_terminated_members_are_not_asked(directed: Director, monkeypatch: pytest.MonkeyPatch) -> None:
     """They cannot answer, and each turn would wait a second for them."""
-    asked, ask = set[str](), Link.query_stats
+    asked, ask = set[str](), NodeLink.query_stats
 
-    def noted(link: Link, addresses: frozenset[str]) -> dict[str, ServerStats | None]:
+    def noted(link: NodeLink, addresses: frozenset[str]) -> dict[str, ServerStats | None]:
         asked.update(addresses)
         return ask(link, addresses)
 
     last, *others = directed.grow(3)
     directed.terminate(*others)
-    monkeypatch.setattr(Link, "query_stats", noted)
+    monkeypatch.setattr(NodeLink, "query_stats", noted)
     directed.wait(lambda: directed.record().generation == 2, "the last member goes on")
     assert asked == {last.address}
 
@@ -221,7 +221,7 @@ def test_a_member_whose_root_disk_was_replaced_serves_again(directed: Director) 
     sim.power_off(one)
     one.files.new_root()
     sim.boot(one)
-    directed.ends_well()
+    directed.assert_recovers()
     assert not one.files.archives
 
 
@@ -230,5 +230,5 @@ def test_all_root_disks_are_replaced_at_once(directed: Director) -> None:
     for node in nodes:
         sim.power_off(node)
         node.files.new_root()
-    directed.ends_well()
+    directed.assert_recovers()
     assert directed.record().generation == 1 and not any(node.files.archives for node in nodes)

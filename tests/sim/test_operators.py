@@ -5,7 +5,7 @@ import copy
 import pytest
 
 from tests.lab.sim.director import Director
-from tests.lab.sim.files import ON_VOLUME, Files
+from tests.lab.sim.files import DATA_VOLUME_FIELDS, Files
 from tests.lab.sim.node import Node
 from tests.lab.sim.simulation import Simulation
 from tests.sim.shared import leader_last, to_the_last_one
@@ -32,7 +32,7 @@ def test_an_old_record_that_is_put_back_stops_nobody(directed: Director) -> None
     sim.bucket.put(key, old.body, now.etag)
     directed.run(60)
     assert sim.leader() is not None, "\n".join(sim.story[-40:])
-    directed.ends_well()
+    directed.assert_recovers()
 
 
 def test_an_old_record_stops_nobody_where_addresses_were_given_again(directed: Director) -> None:
@@ -45,7 +45,7 @@ def test_an_old_record_stops_nobody_where_addresses_were_given_again(directed: D
     sim.bucket.put(key, json_format.record_to_json(record._replace(members=others, seed="i-before")), etag)
     directed.run(60)
     assert directed.record().generation == 1, "\n".join(sim.story[-40:])
-    directed.ends_well()
+    directed.assert_recovers()
 
 
 @pytest.mark.parametrize("which", (0, 1, 2))
@@ -67,7 +67,7 @@ def test_a_member_that_was_detached_can_be_ended(directed: Director) -> None:
     directed.terminate(one)
     directed.run(50)
     assert directed.record().generation == 1 and directed.serves(*others), "\n".join(directed.sim.story[-40:])
-    directed.ends_well()
+    directed.assert_recovers()
 
 
 def binding(sim: Simulation) -> None:
@@ -92,14 +92,14 @@ def test_a_volume_cloned_from_another_member_is_not_this_ones(directed: Director
     binding(sim)
     one, other, last = leader_last(directed.grow(3), directed)
     sim.power_off(one)
-    for name in ON_VOLUME:
+    for name in DATA_VOLUME_FIELDS:
         setattr(one.files, name, copy.deepcopy(getattr(other.files, name)))
     if ends:
         sim.fleet.frozen = False
         directed.terminate(last)
     sim.boot(one)
     directed.run(30)
-    directed.ends_well()
+    directed.assert_recovers()
 
 
 def test_an_image_of_a_member_does_not_vote_as_that_member(directed: Director) -> None:
@@ -121,14 +121,14 @@ def test_an_image_of_a_member_does_not_vote_as_that_member(directed: Director) -
     sim.arrived, sim.fleet.reuse = from_image, True
     directed.terminate(imaged)
     sim.power_off(full)
-    successor = directed.another(3)
+    successor = directed.launch_another(3)
     assert successor.address == imaged.address
     directed.wait(lambda: successor.said, "its first turn")
     successor.aws = True
     sim.boot(behind)
     directed.run(10)
     sim.boot(full)
-    directed.ends_well()
+    directed.assert_recovers()
     successor.aws = False
     sim.power_off(successor)
     sim.boot(successor)
@@ -145,7 +145,7 @@ def test_a_replaced_root_disk_stops_no_generation_that_begins(directed: Director
     survivor.files.new_root()
     sim.fleet.frozen = False
     directed.run(10)
-    directed.ends_well()
+    directed.assert_recovers()
     assert sim.settled()
 
 
@@ -157,7 +157,7 @@ def test_the_last_member_stays_where_instances_are_wanted_again_and_nothing_is_b
     sim.scale(3)
     directed.run(3)
     directed.release(stopped)
-    directed.ends_well()
+    directed.assert_recovers()
     assert sim.settled() and not sim.ledger.excused, "\n".join(sim.story[-40:])
 
 
@@ -196,7 +196,7 @@ def test_a_command_tells_of_data_that_came_back_while_it_waited(directed: Direct
     directed.release(still)
     directed.wait(lambda: directed.record().generation == 2, "the command names its seed")
     assert any(f"newer data of {back.id}" in text for text in said), "\n".join(said)
-    directed.ends_well()
+    directed.assert_recovers()
 
 
 @pytest.mark.parametrize("left", [1, 3])
@@ -212,7 +212,7 @@ def test_a_reseed_goes_on_from_the_disks_if_the_bucket_and_then_the_quorum_are_l
         sim.boot(node)
     if left > 1:
         directed.run(30)
-        sim.type_in(nodes[1], "reseed")
+        sim.run_operator_command(nodes[1], "reseed")
         directed.run(10)
         assert any(f"no report came from {nodes[0].id}" in line for line in sim.story) and not records.record_exists(
             sim.bucket, "c"
@@ -220,9 +220,9 @@ def test_a_reseed_goes_on_from_the_disks_if_the_bucket_and_then_the_quorum_are_l
     sim.boot(nodes[0])
     directed.run(60)
     (named,) = [node for node in nodes if f"`zkboot reseed` on {node.id} " in nodes[0].said]
-    sim.type_in(named, "reseed")
+    sim.run_operator_command(named, "reseed")
     directed.wait(lambda: directed.leads(named) and directed.record().generation == 2, "it leads", 120)
-    directed.ends_well()
+    directed.assert_recovers()
 
 
 def test_nodes_that_join_report_again_if_the_bucket_is_lost(directed: Director) -> None:
@@ -241,6 +241,6 @@ def test_nodes_that_join_report_again_if_the_bucket_is_lost(directed: Director) 
     sim.ledger.records.clear()
     directed.release(held)
     directed.run(60)
-    sim.type_in(seed, "reseed")
+    sim.run_operator_command(seed, "reseed")
     directed.wait(lambda: directed.leads(seed), "it leads", 120)
-    directed.ends_well()
+    directed.assert_recovers()

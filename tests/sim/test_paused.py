@@ -18,7 +18,7 @@ def test_a_member_that_can_serve_only_from_memory_does_not_leave(directed: Direc
     directed.run(60)
     assert "paused until" in nodes[0].said and directed.follows(nodes[0]), "\n".join(directed.sim.story[-10:])
     pause.end_pause(nodes[0].world, "c")
-    directed.ends_well()
+    directed.assert_recovers()
 
 
 def test_a_disk_that_an_operator_works_on_is_not_archived(directed: Director) -> None:
@@ -32,7 +32,7 @@ def test_a_disk_that_an_operator_works_on_is_not_archived(directed: Director) ->
     assert not nodes[0].files.archives, "\n".join(directed.sim.story[-10:])
     nodes[0].files.damaged = False
     pause.end_pause(nodes[0].world, "c")
-    directed.ends_well()
+    directed.assert_recovers()
     assert not directed.sim.ledger.excused and directed.record().generation == 1
 
 

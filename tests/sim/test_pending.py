@@ -10,7 +10,7 @@ import pytest
 
 from tests.lab.sim import commits
 from tests.lab.sim.director import Director
-from tests.lab.sim.ensemble import Lost
+from tests.lab.sim.ensemble import ConnectionLost
 from tests.lab.sim.node import Node
 from zkboot.model import Reconfiguration, Server
 
@@ -23,7 +23,7 @@ def test_power_is_lost_right_after_one_voter_became_three(directed: Director) ->
     sim = directed.sim
     [first] = directed.grow(1)
     alone = first.files.committed
-    others = [directed.another(3), directed.another(3)]
+    others = [directed.launch_another(3), directed.launch_another(3)]
     directed.wait(lambda: any("together with server" in node.said for node in others), "they have joined")
     for node in (first, *others):
         sim.power_off(node)
@@ -31,7 +31,7 @@ def test_power_is_lost_right_after_one_voter_became_three(directed: Director) ->
     sim.boot(first)
     directed.run(30)
     assert first.process() is not None and not directed.leads(first), "\n".join(sim.story[-20:])
-    directed.ends_well()
+    directed.assert_recovers()
     assert directed.record().generation == 1 and not any(node.files.archives for node in (first, *others))
 
 
@@ -44,13 +44,13 @@ def test_a_leader_that_proposed_its_own_removal_elects_with_the_one_that_is_left
     leader = directed.sim.leader()
     assert leader is not None
     wiped, other = (node for node in nodes if node.id != leader.name)
-    with suppress(Lost):
+    with suppress(ConnectionLost):
         removal = Reconfiguration((), (leader.id,), leader.committed.version)
         directed.sim.ensemble.reconfigure(leader, removal, {wiped.address, other.address})
     for node in nodes:
         directed.sim.power_off(node)
     wiped.wipe()
-    directed.ends_well()
+    directed.assert_recovers()
     assert directed.sim.settled() and directed.record().generation == 1, "\n".join(directed.sim.story[-20:])
 
 
@@ -60,7 +60,7 @@ def test_a_leader_whose_proposal_nobody_heard_comes_back_to_a_quorum_without_it(
     leader = directed.sim.leader()
     assert leader is not None
     others = [node for node in nodes if node.id != leader.name]
-    with suppress(Lost):
+    with suppress(ConnectionLost):
         removal = Reconfiguration((), (others[0].files.server_id or 0,), leader.committed.version)
         directed.sim.ensemble.reconfigure(leader, removal, {node.address for node in others})
     for node in nodes:
@@ -68,7 +68,7 @@ def test_a_leader_whose_proposal_nobody_heard_comes_back_to_a_quorum_without_it(
     for node in others:
         directed.sim.boot(node)
     directed.wait(lambda: directed.serves(*others), "the other two serve")
-    directed.ends_well()
+    directed.assert_recovers()
     assert directed.sim.settled() and directed.record().generation == 1, "\n".join(directed.sim.story[-20:])
 
 
@@ -81,16 +81,16 @@ def test_a_newcomer_does_not_bring_in_another_that_had_its_address_before(direct
     sim = directed.sim
     directed.grow(1)
     sim.fleet.reuse = True
-    before = directed.another(3)
+    before = directed.launch_another(3)
     directed.reach(before, "reconfigure request")
     directed.terminate(before)
     sim.fleet.lag = lambda me: 20.0
-    node = directed.another(3)
+    node = directed.launch_another(3)
     assert node.address == before.address
     directed.wait(lambda: "joined as" in node.said, "it joins")
     assert_one_at_each_address(directed)
     sim.fleet.lag = lambda me: 0.0
-    directed.ends_well()
+    directed.assert_recovers()
 
 
 def test_a_newcomer_at_the_address_of_a_dead_spare_does_not_come_along(directed: Director) -> None:
@@ -106,14 +106,14 @@ def test_a_newcomer_at_the_address_of_a_dead_spare_does_not_come_along(directed:
     leads, spare, other = sorted(nodes, key=lambda n: not directed.serves(n))
     holds = [directed.reach(node, "process") for node in (leads, other)]
     directed.terminate(spare)
-    again = directed.another(4)
+    again = directed.launch_another(4)
     assert again.address == spare.address
     holds.append(directed.reach(again, "reconfigure request"))
-    node = directed.another(5)
+    node = directed.launch_another(5)
     directed.wait(lambda: "joined as" in node.said or "a second new server" in node.said, "it is in step")
     assert_one_at_each_address(directed)
     directed.release(*holds)
-    directed.ends_well()
+    directed.assert_recovers()
 
 
 def assert_one_at_each_address(d: Director) -> None:
@@ -136,7 +136,7 @@ def proposed_to(d: Director, newcomers: list[Node]) -> None:
     near = {leader.address, *(n.address for n in newcomers)}
     others = [n for n in sim.living() if n.address not in near]
     sim.part(*others)
-    with suppress(Lost):
+    with suppress(ConnectionLost):
         line = Server(newcomers[0].files.server_id or 0, newcomers[0].address)
         sim.ensemble.reconfigure(leader, Reconfiguration((line,), (), leader.committed.version), ())
     assert leader.files.next is not None
@@ -146,11 +146,11 @@ def proposed_to(d: Director, newcomers: list[Node]) -> None:
 
 def test_who_proposed_while_cut_off_follows_the_leader_that_came_after(directed: Director) -> None:
     directed.grow(3)
-    newcomers = [directed.another(5), directed.another(5)]
+    newcomers = [directed.launch_another(5), directed.launch_another(5)]
     holds = [directed.hold(n, "reconfigure request") for n in newcomers]
     directed.wait(lambda: all(h.there for h in holds), "both are about to ask")
     proposed_to(directed, newcomers)
-    directed.ends_well()
+    directed.assert_recovers()
     assert directed.sim.settled()
 
 
@@ -160,10 +160,10 @@ def test_a_voter_that_is_replaced_can_leave_though_its_successor_had_a_proposal_
     taken = next(n for n in nodes if n.id != leader.name)
     directed.hold(taken, "reconfigure request")
     taken.machine.lifecycle = "Terminating:Wait"
-    successor = directed.another(3)
+    successor = directed.launch_another(3)
     directed.reach(successor, "reconfigure request")
     proposed_to(directed, [successor])
-    directed.ends_well()
+    directed.assert_recovers()
     assert directed.sim.settled()
 
 
@@ -176,7 +176,7 @@ def grown_and_forgot(d: Director, size: int, point: str) -> tuple[Node, list[Nod
     Its disk forgets the commit.
     """
     (first,) = d.grow(1)
-    others = [d.another(size) for _ in range(size - 1)]
+    others = [d.launch_another(size) for _ in range(size - 1)]
     holds = [d.hold(n, point) for n in others]
 
     def grown() -> bool:
@@ -195,7 +195,7 @@ def test_one_became_two_and_aws_does_not_answer_the_first(directed: Director) ->
     directed.run(5)
     directed.sim.boot(first)
     directed.run(10)
-    directed.ends_well()
+    directed.assert_recovers()
     assert directed.sim.settled()
 
 
@@ -206,7 +206,7 @@ def test_one_became_three_and_comes_back_first_before_anybody_told(directed: Dir
     directed.sim.boot(first)
     directed.run(30)
     assert first.process() is not None and not directed.leads(first), "\n".join(directed.sim.story[-20:])
-    directed.ends_well()
+    directed.assert_recovers()
     assert directed.record().generation == 1 and not any(node.files.archives for node in (first, *others))
 
 
@@ -220,7 +220,7 @@ def test_one_became_three_and_the_two_that_went_on_without_it_are_lost(directed:
     directed.wait(lambda: directed.serves(*others), "the other two serve")
     directed.run(10)
     lose(directed, *others)
-    directed.ends_well()
+    directed.assert_recovers()
     assert directed.record().generation == 2
 
 
@@ -242,16 +242,16 @@ def test_a_removal_that_only_the_leader_knows_is_taken_back_where_the_others_wen
     sim.power_off(first)
     sim.islands = {}
     directed.wait(lambda: directed.serves(taken, other), "the other two serve", 120)
-    directed.ends_well()
+    directed.assert_recovers()
     assert sim.settled() and taken.gone
 
 
 def test_a_leader_that_commits_nothing_and_whose_log_is_torn_stops_and_elects_anew(directed: Director) -> None:
     """The leader could not restart with its torn log. When its server is stopped, zkboot repairs the log."""
     commits.voter_dies_in_commit(directed)
-    leader = next(p for p in directed.sim.ensemble.running if directed.sim.ensemble.in_vain(p))
+    leader = next(p for p in directed.sim.ensemble.running if directed.sim.ensemble.has_uncommitted_proposal(p))
     leader.files.damaged = leader.files.torn = True
-    directed.ends_well()
+    directed.assert_recovers()
     assert directed.sim.settled() and directed.record().generation == 1, "\n".join(directed.sim.story[-20:])
 
 
@@ -265,12 +265,12 @@ def test_a_proposal_that_its_leader_committed_when_it_was_elected_outlives_that_
     """
     sim = directed.sim
     [first] = directed.grow(1)
-    others = [directed.another(3), directed.another(3)]
+    others = [directed.launch_another(3), directed.launch_another(3)]
     holds = [directed.reach(node, "reconfigure request") for node in others]
     leader = sim.leader()
     assert leader is not None
     change = Reconfiguration(tuple(Server(n.files.server_id or 0, n.address) for n in others), (), leader.committed.version)
-    with suppress(Lost):
+    with suppress(ConnectionLost):
         sim.ensemble.reconfigure(leader, change, {n.address for n in others})
     directed.wait(lambda: directed.serves(first) and len(first.files.committed.voters) == 3, "it commits that")  # type: ignore[union-attr]
     directed.run(2)
@@ -281,7 +281,7 @@ def test_a_proposal_that_its_leader_committed_when_it_was_elected_outlives_that_
     sim.boot(first)
     directed.run(60)
     assert "restarted" in "\n".join(sim.story) and not directed.leads(first), "\n".join(sim.story[-20:])
-    directed.ends_well()
+    directed.assert_recovers()
     assert directed.record().generation == 1
 
 
@@ -292,7 +292,7 @@ def test_two_of_three_go_on_though_a_power_cut_took_the_fourth_back_and_the_othe
     leader = sim.leader()
     assert leader is not None
     before = leader.committed
-    fourth = directed.another(5)
+    fourth = directed.launch_another(5)
     directed.reach(fourth, "reconfigure done")
     assert len(leader.committed.voters) == 4
     first, second, third = nodes
@@ -305,7 +305,7 @@ def test_two_of_three_go_on_though_a_power_cut_took_the_fourth_back_and_the_othe
     for node in (*nodes, fourth):
         sim.boot(node)
     directed.wait(lambda: directed.serves(first, second), "the two go on", 120)
-    directed.ends_well()
+    directed.assert_recovers()
     assert directed.record().generation == 1 and not sim.ledger.excused, "\n".join(sim.story[-40:])
 
 
@@ -336,7 +336,7 @@ def test_a_spare_that_became_a_voter_and_forgot_it_votes_for_nobody_with_less(di
     for node in (*stay, *others):
         node.aws = True
     sim.boot(leads)
-    directed.ends_well()
+    directed.assert_recovers()
     assert directed.sim.settled() and directed.record().generation == 1, "\n".join(sim.story[-20:])
 
 
@@ -353,5 +353,5 @@ def test_where_most_of_a_proposals_voters_are_lost_the_others_go_on_in_a_new_gen
     directed.terminate(stay[0])
     stay[1].wipe()
     directed.sim.boot(stay[1])
-    directed.ends_well()
+    directed.assert_recovers()
     assert directed.sim.settled() and directed.record().generation == 2, "\n".join(directed.sim.story[-20:])

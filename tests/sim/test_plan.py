@@ -68,12 +68,12 @@ def test_a_restore_that_does_not_fit_is_a_halt(directed: Director, monkeypatch: 
 
     monkeypatch.setattr(NodeBackups, "download_to_quarantine", if_it_fits)
     directed.terminate(old)
-    node = directed.another(1)
+    node = directed.launch_another(1)
     directed.wait(lambda: node.said.startswith("halted: it needs"), "a halt")
     planned = plan_cycle(node.world, node.settings)
     assert planned.exit_code == EXIT_HALTED and planned.message.startswith("halted: it needs 9 GiB")
     room.append(True)
-    directed.ends_well()
+    directed.assert_recovers()
     assert meanwhile == [False] and plan_cycle(node.world, node.settings).decision.action is Action.HEALTHY
 
 

@@ -11,11 +11,11 @@ from itertools import combinations
 import pytest
 
 from tests.lab.sim import adopting
-from tests.lab.sim.backups import NodeBackups, allow
+from tests.lab.sim.backups import NodeBackups, allow_auto_restore
+from tests.lab.sim.basic_scenarios import first_members, scale_and_settle, wipe
 from tests.lab.sim.director import Director
 from tests.lab.sim.simulation import Simulation
-from tests.lab.sim.stories import create, members, wipe
-from tests.lab.sim.sweep import FAULTS, ends_well
+from tests.lab.sim.sweep import FAULTS, assert_recovers_at_every_point
 from zkboot.errors import AccessDenied
 from zkboot.model import GenerationState
 from zkboot.policy.terms import voter_count_for_capacity
@@ -29,7 +29,7 @@ MORE_WAYS = [pytest.param(way, marks=pytest.mark.slow) for way in SLOW_WAYS]
 def ensemble(size: int, max_voters: int = 5) -> Iterator[Simulation]:
     """Yield a simulation whose ensemble of this size has settled."""
     with closing(Simulation(1, max_voters)) as sim:
-        create(sim, size)
+        scale_and_settle(sim, size)
         yield sim
 
 
@@ -43,7 +43,7 @@ def generation(sim: Simulation) -> int:
 def test_it_grows_and_shrinks(start: int, max_voters: int) -> None:
     for end in (0, *SIZES):
         with ensemble(start, max_voters) as sim:
-            create(sim, end)
+            scale_and_settle(sim, end)
 
 
 @pytest.mark.parametrize("start", SIZES)
@@ -70,7 +70,7 @@ def test_a_scale_in_changes_the_leader_once(directed: Director, other: int) -> N
     leader.machine.lifecycle = late.machine.lifecycle = "Terminating:Wait"
     directed.wait(lambda: any(directed.leads(node) for node in nodes if node is not leader), "the next leader")
     assert not directed.leads(late)
-    directed.ends_well()
+    directed.assert_recovers()
 
 
 @pytest.mark.parametrize("size", [4, 5, 6, 7])
@@ -111,12 +111,12 @@ def test_a_person_is_asked_when_all_disks_are_gone(size: int) -> None:
 def test_a_damaged_backup_is_given_up(survivors: int) -> None:
     """The best survivor continues, although the backup was newer. Without a survivor, the nodes halt for the operator."""
     with ensemble(3) as sim:
-        allow(sim)
-        behind = members(sim, survivors)
+        allow_auto_restore(sim)
+        behind = first_members(sim, survivors)
         for node in behind:
             sim.power_off(node)
         sim.run(10.0)
-        lost = members(sim, 3)[survivors:]
+        lost = first_members(sim, 3)[survivors:]
         sim.backups.make(lost[-1])
         sim.backups.damaged.add(sim.backups.made[-1].about.name)
         for node in lost:
@@ -134,10 +134,12 @@ def refused(*arguments: object) -> None:
 
 def test_the_former_data_serves_again_if_a_restore_cannot_go_on(monkeypatch: pytest.MonkeyPatch) -> None:
     with ensemble(3) as sim:
-        sim.backups.make(node := members(sim, 1)[0])
+        sim.backups.make(node := first_members(sim, 1)[0])
         sim.run(20.0)
         monkeypatch.setattr(NodeBackups, "download_to_quarantine", refused)
-        sim.type_in(node, "restore", live=True, source=f"{sim.settings.backup.prefix}{sim.backups.made[0].about.name}")
+        sim.run_operator_command(
+            node, "restore", live=True, source=f"{sim.settings.backup.prefix}{sim.backups.made[0].about.name}"
+        )
         sim.run(30.0, lambda: not sim.leader())
         sim.settle()
         assert sim.leader() and generation(sim) == 3, "\n".join(sim.story)
@@ -147,8 +149,8 @@ def test_the_former_data_serves_again_if_a_restore_cannot_go_on(monkeypatch: pyt
 
 def test_a_restore_of_newer_data_waits_for_its_backup(monkeypatch: pytest.MonkeyPatch) -> None:
     with ensemble(3) as sim:
-        allow(sim)
-        behind, *lost = members(sim, 3)
+        allow_auto_restore(sim)
+        behind, *lost = first_members(sim, 3)
         sim.power_off(behind)
         sim.run(10.0)
         sim.backups.make(lost[-1])
@@ -167,17 +169,17 @@ def test_a_restore_of_newer_data_waits_for_its_backup(monkeypatch: pytest.Monkey
 @pytest.mark.parametrize("last", range(3))
 def test_what_others_built_waits_for_a_person(sim: Simulation, last: int) -> None:
     """Two of three members are adopted. The third member's data stays unchanged until an operator adopts it."""
-    nodes = adopting.built_by_others(sim)
+    nodes = adopting.start_unmanaged_ensemble(sim)
     left = nodes[last]
     for node in nodes:
         if node is not left:
             adopting.adopt_server(sim, node, nodes)
     sim.run(120.0)
     assert left.files.generation is None and left.files.loadable and "`zkboot adopt --through " in left.said, "\n".join(sim.story)
-    adopting.all_taken_in(sim, nodes)
+    adopting.adopt_remaining_and_settle(sim, nodes)
 
 
 @pytest.mark.parametrize("fault", FAULTS)
 @pytest.mark.parametrize("way", ["create and scale 3", *MORE_WAYS, pytest.param("a majority terminated", marks=pytest.mark.long)])
 def test_a_fault_at_every_step(way: str, fault: str) -> None:
-    ends_well(way, fault)
+    assert_recovers_at_every_point(way, fault)

@@ -8,10 +8,10 @@ from unittest.mock import patch
 
 import pytest
 
-from tests.lab.sim import stories, streams
-from tests.lab.sim.backups import NodeBackups, allow
+from tests.lab.sim import basic_scenarios, streams
+from tests.lab.sim.backups import NodeBackups, allow_auto_restore
 from tests.lab.sim.director import Director
-from tests.lab.sim.files import REWOUND, written
+from tests.lab.sim.files import REWOUND, client_writes
 from tests.lab.sim.node import Node
 from tests.lab.sim.simulation import Simulation
 from zkboot.model import GenerationState
@@ -30,7 +30,7 @@ def there() -> Iterator[Director]:
 def held(region: Director) -> set[int]:
     leader = region.sim.leader()
     assert leader is not None
-    return written(leader.files.log or []) - {REWOUND}
+    return client_writes(leader.files.log or []) - {REWOUND}
 
 
 def begin_to_take_over(old: Director, new: Director) -> Node:
@@ -41,11 +41,11 @@ def begin_to_take_over(old: Director, new: Director) -> Node:
     sim.ledger._number = THEIRS
     catch_up(new, old)
     new.run(active_cluster.max_seconds_between_segments(sim.settings))
-    allow(sim)
+    allow_auto_restore(sim)
     sim.scale(3)
     new.wait(lambda: len(sim.living()) == 3 and all("has no record" in node.said for node in sim.living()), "all halt")
     typing, source = sim.living()[0], backups.prefix + backups.made[0].about.name
-    sim.command(typing, "restore --adopt-cluster-id", partial(stories.beginning, typing, source))
+    sim.command(typing, "restore --adopt-cluster-id", partial(basic_scenarios.bootstrap_from_backup, typing, source))
     return typing
 
 
@@ -74,10 +74,10 @@ def test_each_region_restores_only_its_own_history(
     directed.grow(3)
     directed.back_up()
     common = directed.sim.backups.made[0].writes
-    streams.send(directed.sim, choose)
+    streams.schedule_shipping(directed.sim, choose)
     directed.run(SENDS)
     take_over(directed, there)
-    streams.send(there.sim, choose)
+    streams.schedule_shipping(there.sim, choose)
     # Each loses a majority or all disks, once or twice: so both begin generations of the same numbers.
     for region in choose.sample(2 * regions, 4):
         other = there if region is directed else directed
@@ -87,7 +87,7 @@ def test_each_region_restores_only_its_own_history(
         catch_up(other, region)
         before, generation = held(region), region.record().generation
         region.terminate(*choose.sample(region.sim.living(), choose.choice((2, 3))))
-        region.ends_well()
+        region.assert_recovers()
         assert region.record().generation > generation and common < held(region) & before
         assert [write for write in held(region) - common if (write > THEIRS) != (region is there)] == []
     assert directed.record().zk_epoch < there.record().zk_epoch
@@ -96,7 +96,7 @@ def test_each_region_restores_only_its_own_history(
 def test_the_source_is_marked_although_the_restore_is_completed_by_a_reseed(directed: Director, there: Director) -> None:
     directed.grow(3)
     directed.back_up()
-    streams.send(directed.sim, Random(1))
+    streams.schedule_shipping(directed.sim, Random(1))
     directed.run(SENDS)
     seed = begin_to_take_over(directed, there)
     others = [node for node in there.sim.living() if node is not seed]
@@ -105,7 +105,7 @@ def test_the_source_is_marked_although_the_restore_is_completed_by_a_reseed(dire
     restoring = there.record()
     assert restoring.state is GenerationState.RESTORING and not marks(there)
     there.terminate(seed)
-    there.ends_well()
+    there.assert_recovers()
     assert restoring.generation not in there.record().created and len(marks(there)) == 1
 
 
@@ -121,5 +121,5 @@ def test_an_ensemble_whose_data_went_on_elsewhere_begins_no_generation_by_itself
             lambda: len(living()) == 3 and all("halted" in n.said and "elsewhere" in n.said for n in living()), "all halt"
         )
         assert directed.record().generation == 1
-    directed.ends_well()
+    directed.assert_recovers()
     assert directed.record().generation == 2

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.lab.sim.director import Director
-from tests.lab.sim.node import Link, Node
+from tests.lab.sim.node import Node, NodeLink
 from tests.sim.shared import leader_last, levels, replace_oldest, server
 from zkboot.errors import ZkbootError
 from zkboot.loop import pause
@@ -25,14 +25,14 @@ def nodes(directed: Director, request: pytest.FixtureRequest) -> list[Node]:
 @pytest.fixture
 def stopped(directed: Director, nodes: list[Node], monkeypatch: pytest.MonkeyPatch) -> list[Node]:
     """The nodes whose servers zkboot has stopped, in order. All members must serve at each stop."""
-    found, stop = [], Link.stop
+    found, stop = [], NodeLink.stop
 
-    def noting(link: Link) -> None:
+    def noting(link: NodeLink) -> None:
         assert directed.serves(*nodes)
         found.append(link.node)
         stop(link)
 
-    monkeypatch.setattr(Link, "stop", noting)
+    monkeypatch.setattr(NodeLink, "stop", noting)
     return found
 
 
@@ -46,7 +46,7 @@ def typed(node: Node) -> str:
 
 def finished(d: Director) -> None:
     d.wait(lambda: not any(d.record().restart), "all have restarted", 300)
-    d.ends_well()
+    d.assert_recovers()
 
 
 def switched(d: Director, level: int) -> None:
@@ -138,7 +138,7 @@ def test_the_last_step_of_a_round_is_interrupted(directed: Director, nodes: list
         sim.arrived(node)
     hold = directed.reach(leader, f"after {step}", 600)
     if fault == "a new member":
-        directed.wait(directed.another(4).process, "it starts")
+        directed.wait(directed.launch_another(4).process, "it starts")
     elif fault == "terminated":
         sim.fleet.terminate(leader.machine)
     else:

@@ -11,7 +11,7 @@ def test_a_creation_goes_on_where_its_seed_has_a_new_root_disk_before_the_first_
     seed.files.new_root()
     directed.release(hold)
     sim.boot(seed)
-    directed.ends_well()
+    directed.assert_recovers()
 
 
 def test_two_that_hold_all_agree_on_the_voters_whoever_counts_itself(directed: Director) -> None:
@@ -22,7 +22,7 @@ def test_two_that_hold_all_agree_on_the_voters_whoever_counts_itself(directed: D
     sim = directed.sim
     sim.fleet.reuse = True
     (one,) = directed.grow(1)
-    new = [directed.another(3), directed.another(3)]
+    new = [directed.launch_another(3), directed.launch_another(3)]
     directed.wait(lambda: (leader := sim.leader()) is not None and len(leader.committed.voters) == 3, "three vote")
 
     def reported(node: object) -> bool:
@@ -32,7 +32,7 @@ def test_two_that_hold_all_agree_on_the_voters_whoever_counts_itself(directed: D
     two, three = sorted(new, key=reported)
     directed.terminate(two)
     directed.run(8)
-    four = directed.another(3)
+    four = directed.launch_another(3)
     directed.cut_off_at_commit(three)
     directed.reach(four, "reconfigure done")
     for node in (one, three, four):
@@ -43,4 +43,4 @@ def test_two_that_hold_all_agree_on_the_voters_whoever_counts_itself(directed: D
     sim.islands = {}
     for node in (one, three, four):
         sim.boot(node)
-    directed.ends_well()
+    directed.assert_recovers()

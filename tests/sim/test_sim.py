@@ -7,29 +7,29 @@ import sys
 import pytest
 
 from tests.lab.sim import schedule, switches
+from tests.lab.sim.basic_scenarios import SCENARIOS, scale_and_settle
 from tests.lab.sim.faults import Faults
-from tests.lab.sim.known_bad import BAD, first_loss
+from tests.lab.sim.known_bad import BAD_POLICIES, find_first_loss
 from tests.lab.sim.node import Node
 from tests.lab.sim.simulation import Simulation
-from tests.lab.sim.stories import STORIES, create
-from tests.lab.sim.sweep import ends_well
+from tests.lab.sim.sweep import assert_recovers_at_every_point
 from tests.tools import soak
 from zkboot.errors import UnknownFact
 
 
-@pytest.mark.parametrize("name", STORIES)
+@pytest.mark.parametrize("name", SCENARIOS)
 def test_a_plain_story_ends_well(sim: Simulation, name: str) -> None:
-    STORIES[name](sim)
+    SCENARIOS[name](sim)
 
 
 def test_nothing_is_lost_when_every_machine_loses_its_power(sim: Simulation) -> None:
-    STORIES["all power cut"](sim)
+    SCENARIOS["all power cut"](sim)
     assert not sim.ledger.excused
     assert sim.ledger.record is not None and sim.ledger.record.generation == 1
 
 
 def test_a_persons_reseed_of_what_serves_gives_nothing_up_because_the_chosen_node_stops_last(sim: Simulation) -> None:
-    STORIES["an operator reseeds while the ensemble serves"](sim)
+    SCENARIOS["an operator reseeds while the ensemble serves"](sim)
     assert not sim.ledger.excused
 
 
@@ -43,7 +43,7 @@ def test_a_persons_reseed_goes_on_where_nobody_serves_any_more_who_could_be_woke
             sim.hold(node, 30.0)
 
     sim.script = script
-    STORIES["an operator reseeds while the ensemble serves"](sim)
+    SCENARIOS["an operator reseeds while the ensemble serves"](sim)
     assert held
 
 
@@ -63,32 +63,32 @@ def test_a_persons_reseed_goes_on_when_aws_is_away_at_the_end_of_it(sim: Simulat
             raise UnknownFact("the answer was lost")
 
     sim.script = script
-    STORIES["an operator reseeds while the ensemble serves"](sim)
+    SCENARIOS["an operator reseeds while the ensemble serves"](sim)
     assert held
 
 
 def test_the_best_survivor_reseeds_after_a_majority_was_terminated(sim: Simulation) -> None:
-    STORIES["a majority terminated"](sim)
+    SCENARIOS["a majority terminated"](sim)
     assert sim.ledger.record is not None and sim.ledger.record.generation == 2
     assert any("[reseed]" in line and "it starts the next generation" in line for line in sim.story)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", [name for name in STORIES if "adopts" in name])
+@pytest.mark.parametrize("name", [name for name in SCENARIOS if "adopts" in name])
 @pytest.mark.parametrize("fault", ("power cut", *(pytest.param(fault, marks=pytest.mark.long) for fault in ("kill", "wait"))))
 def test_an_adoption_cut_short_anywhere_is_finished_by_typing_it_again(fault: str, name: str) -> None:
     """A member's data is adopted and never archived."""
-    ends_well(name, fault)
+    assert_recovers_at_every_point(name, fault)
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("fault", ("kill", "power cut", "wait"))
 def test_a_beginning_cut_short_anywhere_is_finished_by_typing_it_again(fault: str) -> None:
-    ends_well("an operator creates the cluster from a backup", fault)
+    assert_recovers_at_every_point("an operator creates the cluster from a backup", fault)
 
 
 def test_an_older_zkboot_beside_a_newer_one_serves_on_and_waits_for_its_upgrade(sim: Simulation) -> None:
-    create(sim, 3)
+    scale_and_settle(sim, 3)
     faults = Faults(sim, 1)
     faults.two_versions = True
     old, newer = sim.living(), faults.newer
@@ -125,11 +125,11 @@ def test_a_seed_tells_the_same_story_in_any_process() -> None:
 
 
 def test_a_failing_schedule_is_shrunk_to_what_its_failure_needs() -> None:
-    bad = next(b for b in BAD if b.switch is switches.SILENT_IS_DEAD)
-    loss = first_loss(bad, bad.seen)
+    bad = next(b for b in BAD_POLICIES if b.switch is switches.SILENT_IS_DEAD)
+    loss = find_first_loss(bad, bad.seen)
     assert loss is not None
-    with switches.off(bad.switch):
-        *_, (left_out, least) = schedule.shrunk(loss.schedules - 1)
+    with switches.switched_off(bad.switch):
+        *_, (left_out, least) = schedule.shrink_schedule(loss.schedules - 1)
         again = schedule.run(loss.schedules - 1, left_out)
     assert least.found == again.found and least.story == again.story
     assert len(left_out) > len(schedule.PARTS) / 2

@@ -8,7 +8,7 @@ import pytest
 from tests.lab.sim import streams
 from tests.lab.sim.backups import NodeBackups
 from tests.lab.sim.director import Director
-from tests.lab.sim.files import written
+from tests.lab.sim.files import client_writes
 from tests.lab.sim.node import Node
 from zkboot.errors import UnknownFact
 
@@ -20,7 +20,7 @@ def members(directed: Director) -> list[Node]:
     """Three members with a backup, and a stream after it."""
     found = list(directed.grow(3))
     directed.back_up()
-    streams.send(directed.sim, Random(1))
+    streams.schedule_shipping(directed.sim, Random(1))
     directed.run(SENDS)
     return found
 
@@ -28,15 +28,15 @@ def members(directed: Director) -> list[Node]:
 def held(directed: Director) -> set[int]:
     leader = directed.sim.leader()
     assert leader is not None
-    return written(leader.files.log or [])
+    return client_writes(leader.files.log or [])
 
 
 def test_when_all_disks_are_lost_only_what_was_not_sent_is_lost(directed: Director, members: list[Node]) -> None:
     backups = directed.sim.backups
-    sent = written(backups.stream.reach([copied.log for copied in backups.made], directed.sim.now))
+    sent = client_writes(backups.stream.reach([copied.log for copied in backups.made], directed.sim.now))
     assert len(sent) > len(backups.made[0].writes) + 20
     directed.terminate(*members)
-    directed.ends_well()
+    directed.assert_recovers()
     assert sent <= held(directed)
 
 
@@ -45,11 +45,11 @@ def test_a_survivor_that_is_behind_the_stream_does_not_replace_it(directed: Dire
     directed.sim.power_off(behind)
     directed.run(SENDS)
     backups = directed.sim.backups
-    sent = written(backups.stream.reach([copied.log for copied in backups.made], directed.sim.now))
+    sent = client_writes(backups.stream.reach([copied.log for copied in backups.made], directed.sim.now))
     assert len(sent - behind.files.writes()) > 20
     directed.terminate(*(node for node in members if node is not behind))
     directed.sim.boot(behind)
-    directed.ends_well()
+    directed.assert_recovers()
     assert sent <= held(directed)
 
 
@@ -57,10 +57,10 @@ def test_an_operator_gets_the_moment_before_any_transaction(directed: Director, 
     sim, record = directed.sim, directed.record()
     last = sim.backups.made[0].about.zxid
     typed = Random(2).choice([zxid for zxid in sim.backups.stream.arrived if zxid > last + 1])
-    wanted, before = written(sim.backups.stream.upto(typed - 1)), set(sim.ledger.acknowledged)
-    sim.type_in(members[0], "restore", live=True, source=streams.restore_before(sim, typed, record.cluster_id))
+    wanted, before = client_writes(sim.backups.stream.upto(typed - 1)), set(sim.ledger.acknowledged)
+    sim.run_operator_command(members[0], "restore", live=True, source=streams.restore_before(sim, typed, record.cluster_id))
     directed.wait(lambda: directed.record().generation == 2, "the next generation")
-    directed.ends_well()
+    directed.assert_recovers()
     assert held(directed) & before == wanted
 
 
@@ -73,4 +73,4 @@ def test_a_survivor_waits_while_it_is_unknown_what_the_bucket_has(directed: Dire
         directed.sim.boot(behind)
         directed.run(2 * SENDS)
         assert directed.record().generation == 1, behind.said
-    directed.ends_well()
+    directed.assert_recovers()

@@ -22,15 +22,15 @@ from moto.ec2.models import ec2_backends
 from moto.elbv2.models import AvailabilityZone, ELBv2Backend
 
 from tests.lab import deploying
-from tests.lab.corrections import corrected
-from tests.lab.gateway import CONTROL, Gateway
+from tests.lab.corrections import apply_moto_corrections
+from tests.lab.gateway import CONTROL_PATH, Gateway
 from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET
-from tests.lab.terraform import CHECKOUT, NEEDED, REATTACH, Stack
+from tests.lab.terraform import CHECKOUT, MODULE_FOLDERS, REATTACH_VARIABLE, Stack
 
 REGION = "us-west-2"  # it has four zones
 SURROUNDINGS = (Path(__file__).parent / "surroundings/main.tf").read_text()
-POLICIES = (*deploying.NEW_VPC, Path(__file__).parent / "surroundings/policy.json")
-FOREIGN = "210987654321"  # another account, which has shared an image
+POLICIES = (*deploying.NEW_VPC_POLICIES, Path(__file__).parent / "surroundings/policy.json")
+FOREIGN_ACCOUNT = "210987654321"  # another account, which has shared an image
 Edit = Mapping[str, str]  # a text in surroundings/main.tf, and what replaces it
 
 
@@ -48,11 +48,11 @@ class Account:
         self.environment = {
             **stack.environment,
             "TF_CLI_CONFIG_FILE": str(folder / "cli.tfrc"),
-            REATTACH: "",
+            REATTACH_VARIABLE: "",
             "TF_INPUT": "0",
             "AWS_ENDPOINT_URL": endpoint,
             "AWS_REGION": REGION,
-            **deploying.user(self.client("iam"), *policies),
+            **deploying.create_deployer(self.client("iam"), *policies),
             "AWS_EC2_METADATA_DISABLED": "true",
         }
         (image,) = (one["ImageId"] for one in self.client("ec2").describe_images(Owners=["self"])["Images"])
@@ -66,17 +66,17 @@ class Account:
 
     def refused(self) -> list[str]:
         """Return what IAM has refused. The provider passes over some refusals."""
-        with build_opener(ProxyHandler({})).open(f"{self._endpoint}{CONTROL}refused") as answer:
+        with build_opener(ProxyHandler({})).open(f"{self._endpoint}{CONTROL_PATH}refused") as answer:
             return list(json.load(answer))
 
     def use_module(self, commit: str = "") -> None:
         """Use the module of this commit, or today's. Skips the test if the checkout does not have the commit."""
-        for name in NEEDED:
+        for name in MODULE_FOLDERS:
             shutil.rmtree(self.folder / name, ignore_errors=True)
             if not commit:
                 shutil.copytree(self._today / name, self.folder / name, ignore=shutil.ignore_patterns(".terraform*"))
         if commit:
-            archive = subprocess.run(["git", "archive", commit, *NEEDED], cwd=CHECKOUT, capture_output=True, check=False)
+            archive = subprocess.run(["git", "archive", commit, *MODULE_FOLDERS], cwd=CHECKOUT, capture_output=True, check=False)
             if archive.returncode:
                 pytest.skip(f"NO HISTORY: this checkout does not have the release {commit}")
             subprocess.run(["tar", "-xf", "-"], input=archive.stdout, cwd=self.folder, check=True)
@@ -112,7 +112,7 @@ class Account:
 
 
 @contextmanager
-def opened(folder: Path, program: str, stack: Stack, policies: Sequence[Path] = POLICIES) -> Iterator[Account]:
+def open_account(folder: Path, program: str, stack: Stack, policies: Sequence[Path] = POLICIES) -> Iterator[Account]:
     """Yield a new account. Skips the test without the program."""
     if not shutil.which(program):
         pytest.skip(f"NO {program.upper()}: install it to have the stack tested with it")
@@ -135,18 +135,18 @@ def remember_chosen_addresses() -> None:
     AvailabilityZone.load_balancer_addresses = property(lambda zone: chosen.get(zone.subnet_id))
 
 
-def serve() -> None:
+def serve_account() -> None:
     """Print the endpoint, and answer until the standard input is closed."""
-    for owner in (DEFAULT_ACCOUNT_ID, FOREIGN):
+    for owner in (DEFAULT_ACCOUNT_ID, FOREIGN_ACCOUNT):
         image = ec2_backends[DEFAULT_ACCOUNT_ID][REGION].register_image(name=f"zkboot-{owner}")
         image.owner_id, image.architecture = owner, "x86_64"  # moto ignores the architecture in RegisterImage
     FakeAutoScalingGroup.capacity_reservation_specification = {"CapacityReservationPreference": "default"}  # as in AWS
     remember_chosen_addresses()
-    with corrected():
+    with apply_moto_corrections():
         server: Gateway = Gateway("127.0.0.1", 0, lambda command, arguments: server.refused)
         print(server.url, flush=True)
         sys.stdin.read()
 
 
 if __name__ == "__main__":
-    serve()
+    serve_account()

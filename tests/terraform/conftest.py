@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from tests.lab.terraform import NoTerraform, Stack, copied
-from tests.terraform.plans import plans
+from tests.lab.terraform import NoTerraform, Stack, copy_and_init_module
+from tests.terraform.plans import plan_cases
 
 VARIABLES = """
   data_volume = { size = 20 }
@@ -26,7 +26,7 @@ VARIABLES = """
 def stack(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
     """An initialised copy of the module, into which Terraform may write."""
     try:
-        copy = copied(tmp_path_factory.mktemp("stack"))
+        copy = copy_and_init_module(tmp_path_factory.mktemp("stack"))
     except NoTerraform as error:
         pytest.skip(str(error))
     with copy.with_one_provider() as stack:
@@ -36,6 +36,6 @@ def stack(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
 @pytest.fixture(scope="session")
 def planned(stack: Stack) -> dict[str, dict[str, Any]]:
     """The values of each planned resource by address, for the cluster `orders`."""
-    errors, resources = plans(stack, "agreement", {"plan": (VARIABLES, "")}, "-verbose")["plan"]
+    errors, resources = plan_cases(stack, "agreement", {"plan": (VARIABLES, "")}, "-verbose")["plan"]
     assert resources, errors
     return resources

@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 
 from tests.lab.terraform import Stack
 
-FILE = """
+TEST_FILE_TEMPLATE = """
 mock_provider "aws" {{
   source = "./tests/mocks"
 }}
@@ -31,17 +31,19 @@ run "case" {{
 """
 
 
-class Outcome(NamedTuple):
+class PlanOutcome(NamedTuple):
     errors: list[Any]  # Terraform's diagnostics
     resources: dict[str, Any]  # the planned values by address, with -verbose
 
 
-def plans(stack: Stack, folder: str, cases: Mapping[str, tuple[str, str]], *flags: str) -> dict[str, Outcome]:
+def plan_cases(stack: Stack, folder: str, cases: Mapping[str, tuple[str, str]], *flags: str) -> dict[str, PlanOutcome]:
     """Plan each case: its variables, and what overrides AWS's answers. Terraform starts only once, because that takes seconds."""
     (stack.folder / folder).mkdir()
     for case, (variables, overrides) in cases.items():
-        (stack.folder / folder / f"{case}.tftest.hcl").write_text(FILE.format(variables=variables, overrides=overrides))
-    outcomes: dict[str, Outcome] = defaultdict(lambda: Outcome([], {}))
+        (stack.folder / folder / f"{case}.tftest.hcl").write_text(
+            TEST_FILE_TEMPLATE.format(variables=variables, overrides=overrides)
+        )
+    outcomes: dict[str, PlanOutcome] = defaultdict(lambda: PlanOutcome([], {}))
     for event in map(json.loads, stack.run("test", "-json", f"-test-directory={folder}", *flags).stdout.splitlines()):
         outcome = outcomes[Path(event.get("@testfile", "")).name.removesuffix(".tftest.hcl")]
         if event["type"] == "diagnostic":

@@ -19,11 +19,11 @@ import pytest
 import yaml
 
 from tests.lab import region
-from tests.lab.alarms import alarms
-from tests.lab.full.apply import SCALE
+from tests.lab.alarms import load_alarms
+from tests.lab.full.apply import SCALE_COMMAND
 from tests.lab.iam import ACCOUNT, PARTITION
 from tests.lab.manual import code_blocks, code_lines
-from tests.lab.terraform import CHECKOUT, MODULE, OBJECTS, as_text, blocks, local_values, read, resources
+from tests.lab.terraform import CHECKOUT, MODULE_DIR, OBJECTS_DIR, as_text, hcl_blocks, hcl_resources, local_values, read_hcl
 from zkboot.aws.imds import GROUP_NAME_TAG, OBSERVER_GROUP_SUFFIX
 from zkboot.monitoring import metrics
 from zkboot.record import store
@@ -36,7 +36,7 @@ from zkboot.upkeep.lease import lease_key
 
 CLUSTER = "orders"
 LOCALS = local_values()
-POLICY = (MODULE / "policies/node.json.tftpl").read_text()
+POLICY = (MODULE_DIR / "policies/node.json.tftpl").read_text()
 ALARM = "aws_cloudwatch_metric_alarm"
 
 
@@ -44,13 +44,13 @@ ALARM = "aws_cloudwatch_metric_alarm"
 
 
 def test_readme_and_settings_are_what_their_sources_say() -> None:
-    done = subprocess.run([sys.executable, MODULE / "reference.py", "--check"], check=False, capture_output=True, text=True)
+    done = subprocess.run([sys.executable, MODULE_DIR / "reference.py", "--check"], check=False, capture_output=True, text=True)
     assert (done.returncode, done.stderr) == (0, "")
 
 
 def test_each_argument_has_a_type_and_a_description_and_each_output_a_description() -> None:
-    arguments = {name: bool(body.get("type") and body.get("description")) for name, body in blocks("variable")}
-    outputs = {name: bool(body.get("description")) for name, body in blocks("output")}
+    arguments = {name: bool(body.get("type") and body.get("description")) for name, body in hcl_blocks("variable")}
+    outputs = {name: bool(body.get("description")) for name, body in hcl_blocks("output")}
     assert arguments and outputs
     assert [name for name, told in {**arguments, **outputs}.items() if not told] == []
 
@@ -112,7 +112,7 @@ def test_a_changed_hook_does_not_replace_the_group() -> None:
 
     So this change is ignored, and the hooks have resources of their own.
     """
-    group, hook = (resources()[f"aws_autoscaling_{name}"] for name in ("group.this", "lifecycle_hook.this"))
+    group, hook = (hcl_resources()[f"aws_autoscaling_{name}"] for name in ("group.this", "lifecycle_hook.this"))
     assert group["lifecycle"][0]["ignore_changes"] == ["initial_lifecycle_hook"]
     (initial,) = (body["initial_lifecycle_hook"] for body in group["dynamic"] if "initial_lifecycle_hook" in body)
     assert initial["for_each"] == hook["for_each"] == "${local.hooks}"
@@ -123,8 +123,8 @@ def test_a_placement_group_goes_after_the_template_that_named_it() -> None:
 
     The Auto Scaling group does not name the placement group, so no instance is replaced when the placement group changes.
     """
-    assert resources()["aws_placement_group.this"]["lifecycle"][0]["create_before_destroy"] is True
-    assert "placement_group" not in resources()["aws_autoscaling_group.this"]
+    assert hcl_resources()["aws_placement_group.this"]["lifecycle"][0]["create_before_destroy"] is True
+    assert "placement_group" not in hcl_resources()["aws_autoscaling_group.this"]
 
 
 def test_the_module_refuses_settings_that_it_sets_itself() -> None:
@@ -136,7 +136,7 @@ def test_the_module_refuses_settings_that_it_sets_itself() -> None:
 
 
 def test_a_clusters_name_is_what_zkboot_takes() -> None:
-    pattern = re.search(r'regex\("([^"]+)"', dict(blocks("variable"))["cluster"]["validation"][0]["condition"])
+    pattern = re.search(r'regex\("([^"]+)"', dict(hcl_blocks("variable"))["cluster"]["validation"][0]["condition"])
     assert pattern
     for name in ("a", "a" * 40, "a" * 41, "", "orders-2", "-", "Orders", "a_b", "a.b", "a b", "ä"):
         assert bool(re.fullmatch(pattern[1].strip("^$"), name)) == CLUSTER_NAME.matches(name), name
@@ -166,7 +166,7 @@ def test_terraform_and_the_lab_fill_the_same_words_into_the_policy() -> None:
     assert words == WORDS.keys()
     assert "%{" not in POLICY
     assert LOCALS["policy_words"].keys() == words
-    assert region.POLICY == MODULE / "policies/node.json.tftpl"
+    assert region.NODE_POLICY_TEMPLATE == MODULE_DIR / "policies/node.json.tftpl"
 
 
 def test_the_policy_reaches_zkboots_own_keys_and_parameters() -> None:
@@ -192,7 +192,7 @@ def test_the_policy_reaches_the_log_group_and_the_group_that_are_made(planned: d
 
 
 def test_no_lifecycle_rule_reaches_the_record() -> None:
-    rules = resources()["aws_s3_bucket_lifecycle_configuration.this"]["rule"]
+    rules = hcl_resources()["aws_s3_bucket_lifecycle_configuration.this"]["rule"]
     prefixes = [rule["filter"][0]["prefix"] for rule in rules]
     assert prefixes
     assert [prefix for prefix in prefixes if not prefix.startswith(("backups/", "streams/"))] == []
@@ -207,15 +207,15 @@ def test_no_lifecycle_rule_reaches_the_record() -> None:
 
 def test_instances_show_the_tag_that_names_their_group(planned: dict[str, dict[str, Any]]) -> None:
     assert planned["aws_launch_template.this"]["metadata_options"][0]["instance_metadata_tags"] == "enabled"
-    addresses = dict(blocks("output"))["commands"]["value"]["addresses"]
+    addresses = dict(hcl_blocks("output"))["commands"]["value"]["addresses"]
     assert f"Name=tag:{GROUP_NAME_TAG},Values=${{local.name}}" in addresses
 
 
 def test_the_first_apply_of_the_readme_lets_clients_and_operators_in() -> None:
     (root,) = (block for block in code_blocks((CHECKOUT / "README.md").read_text(), "hcl") if 'module "zookeeper"' in block)
     given = set(re.findall(r"^ *(\w+) +=", root.partition("\noutput ")[0], re.MULTILINE)) - {"source"}
-    assert set(re.findall(r"module\.zookeeper\.(\w+)", root)) <= dict(blocks("output")).keys()
-    assert {"alarms", "ami", "clients", "dns", "session_manager"} < given <= dict(blocks("variable")).keys()
+    assert set(re.findall(r"module\.zookeeper\.(\w+)", root)) <= dict(hcl_blocks("output")).keys()
+    assert {"alarms", "ami", "clients", "dns", "session_manager"} < given <= dict(hcl_blocks("variable")).keys()
 
 
 @pytest.mark.parametrize("pages", ["README.md", "*/README.md", "docs/*.md"])
@@ -227,7 +227,7 @@ def test_what_is_typed_on_an_instance_is_typed_as_root(pages: str) -> None:
 
 @pytest.mark.filterwarnings("ignore:deprecated string literal")  # `terraform output` would escape the quotes of the newer form
 def test_the_command_prints_a_connect_string_of_the_members() -> None:
-    (query,) = re.findall(r"--query '([^']+)'", dict(blocks("output"))["commands"]["value"]["addresses"])
+    (query,) = re.findall(r"--query '([^']+)'", dict(hcl_blocks("output"))["commands"]["value"]["addresses"])
     told = {
         "Reservations": [{"Instances": [{"PrivateIpAddress": "10.0.1.4"}]}, {"Instances": [{"PrivateIpAddress": "10.0.2.4"}]}]
     }
@@ -237,9 +237,9 @@ def test_the_command_prints_a_connect_string_of_the_members() -> None:
 def test_the_output_and_the_documentation_scale_by_the_same_command() -> None:
     page = (CHECKOUT / "docs/operations.md").read_text()
     (typed,) = re.findall(r"^ *aws (.*) zkboot-orders --desired-capacity 5$", page, re.MULTILINE)
-    printed = dict(blocks("output"))["commands"]["value"]["scale"]
+    printed = dict(hcl_blocks("output"))["commands"]["value"]["scale"]
     assert printed.replace(" --region ${local.region}", "") == f"aws {typed} ${{local.name}} --desired-capacity 5"
-    assert typed == SCALE.replace(f" --region {region.REGION}", "")
+    assert typed == SCALE_COMMAND.replace(f" --region {region.REGION}", "")
 
 
 # --- metrics
@@ -282,18 +282,18 @@ def test_a_healthy_ensemble_rings_nothing_however_seldom_it_looks(interval: int)
     for member in range(3):
         for second in range(10 * member, 60 * len(minutes), interval):
             minutes[second // 60].append(metrics.build_emf_document(CLUSTER, f"i-{member}", second, well, {}))
-    for alarm in alarms(interval).values():
-        assert [now for now in range(alarm.minutes, len(minutes)) if alarm.rings(CLUSTER, minutes[:now])] == [], alarm
+    for alarm in load_alarms(interval).values():
+        assert [now for now in range(alarm.minutes, len(minutes)) if alarm.fires(CLUSTER, minutes[:now])] == [], alarm
 
 
 def test_it_rings_when_no_member_sends_the_stream() -> None:
     def told(*ages: int) -> list[dict[str, object]]:
         return [metrics.build_emf_document(CLUSTER, f"i-{age}", 0, {"StreamAge": age}, {}) for age in ages]
 
-    alarm = alarms(60)["stream-interrupted"]
-    assert alarm.rings(CLUSTER, [told(301, 90_000)] * alarm.minutes)
-    assert not alarm.rings(CLUSTER, [told(9, 90_000)] * alarm.minutes), "a spare sends nothing"
-    assert not alarm.rings(CLUSTER, [told()] * alarm.minutes), "members of an earlier image do not tell it"
+    alarm = load_alarms(60)["stream-interrupted"]
+    assert alarm.fires(CLUSTER, [told(301, 90_000)] * alarm.minutes)
+    assert not alarm.fires(CLUSTER, [told(9, 90_000)] * alarm.minutes), "a spare sends nothing"
+    assert not alarm.fires(CLUSTER, [told()] * alarm.minutes), "members of an earlier image do not tell it"
 
 
 # --- the image
@@ -303,12 +303,12 @@ VARIABLES = IMAGE.with_name("variables.pkr.hcl")
 
 
 def test_the_image_is_found_by_the_name_that_packer_gives_it() -> None:
-    prefix = next(block["name_prefix"]["default"] for block in read(VARIABLES)["variable"] if "name_prefix" in block)
-    name = next(block["name"] for block in read(IMAGE)["locals"] if "name" in block).replace("${var.name_prefix}", prefix)
-    (wanted,) = re.findall(r'name = optional\(string, "([^"*]+)\*"\)', dict(blocks("variable", OBJECTS))["ami"]["type"])
+    prefix = next(block["name_prefix"]["default"] for block in read_hcl(VARIABLES)["variable"] if "name_prefix" in block)
+    name = next(block["name"] for block in read_hcl(IMAGE)["locals"] if "name" in block).replace("${var.name_prefix}", prefix)
+    (wanted,) = re.findall(r'name = optional\(string, "([^"*]+)\*"\)', dict(hcl_blocks("variable", OBJECTS_DIR))["ami"]["type"])
     assert name.startswith(wanted)
 
 
 def test_packer_writes_the_manifest_where_terraform_is_told_to_look() -> None:
     assert ' : "${local.root}/build/ami.json"' in IMAGE.read_text()
-    assert "build/ami.json" in as_text(dict(blocks("variable"))["ami"])
+    assert "build/ami.json" in as_text(dict(hcl_blocks("variable"))["ami"])

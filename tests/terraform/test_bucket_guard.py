@@ -10,10 +10,10 @@ from pathlib import Path
 import pytest
 
 from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET
-from tests.lab.programs import need
+from tests.lab.programs import require_program
 from tests.lab.region import REGION, Region
-from tests.lab.terraform import MODULE, Stack
-from tests.terraform.account import Account, opened
+from tests.lab.terraform import MODULE_DIR, Stack
+from tests.terraform.account import Account, open_account
 from tests.terraform.windows import convert_to_crlf, copy_with_crlf
 
 RELEASE = "b4ddf2da"  # 0.10.0, the first release with the guard
@@ -40,7 +40,7 @@ def create_bucket(region: Region, name: str, policy_id: str | None) -> None:
 
 
 def run_guard(region: Region, bucket: str, **variables: str) -> subprocess.CompletedProcess[str]:
-    need("aws")
+    require_program("aws")
     environment = {
         "PATH": os.environ["PATH"],
         "AWS_ENDPOINT_URL": region.endpoint,
@@ -53,7 +53,7 @@ def run_guard(region: Region, bucket: str, **variables: str) -> subprocess.Compl
         "POLICY_ID": POLICY_ID,
         **variables,
     }
-    return subprocess.run(["sh", MODULE / "keep-backups.sh"], env=environment, capture_output=True, text=True, check=False)
+    return subprocess.run(["sh", MODULE_DIR / "keep-backups.sh"], env=environment, capture_output=True, text=True, check=False)
 
 
 def write_aws_program(folder: Path, script: str) -> str:
@@ -75,7 +75,7 @@ class TestTheScript:
 
     def test_an_empty_bucket_passes_also_if_the_cli_prints_a_warning(self, region: Region, tmp_path: Path) -> None:
         create_bucket(region, "empty", POLICY_ID)
-        path = write_aws_program(tmp_path, f'echo "this Python is deprecated" >&2; exec {need("aws")} "$@"')
+        path = write_aws_program(tmp_path, f'echo "this Python is deprecated" >&2; exec {require_program("aws")} "$@"')
         assert run_guard(region, "empty", PATH=path).returncode == 0
 
     def test_an_empty_bucket_of_the_former_release_passes(self, region: Region) -> None:
@@ -153,7 +153,7 @@ def refusal_of(account: Account, *command: str) -> str:
 @pytest.mark.long
 @pytest.mark.parametrize("program", ["terraform", "tofu"])
 def test_the_guard_of_an_upgraded_stack_holds_and_lets_go(stack: Stack, tmp_path: Path, program: str) -> None:
-    with opened(tmp_path, program, stack) as account:
+    with open_account(tmp_path, program, stack) as account:
         account.use_module(RELEASE)
         account.destroys(*APPLY)
         s3, iam = account.client("s3"), account.client("iam")

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from tests.lab.terraform import Stack
-from tests.terraform.account import Account, Edit, opened
+from tests.terraform.account import Account, Edit, open_account
 
 RELEASE = "8c7f8a9"  # 0.7.0
 GROUP = "zkboot-orders"
@@ -56,7 +56,7 @@ def group(account: Account) -> Any:
 @pytest.mark.slow
 @pytest.mark.parametrize("program", ["terraform", pytest.param("tofu", marks=pytest.mark.long)])
 def test_an_upgrade_destroys_nothing_also_with_all_changes_at_once(stack: Stack, tmp_path: Path, program: str) -> None:
-    with opened(tmp_path, program, stack) as account:
+    with open_account(tmp_path, program, stack) as account:
         account.use_module(RELEASE)
         account.destroys(*APPLY)
         account.edit(CHANGES["depends_on"])
@@ -71,7 +71,7 @@ def test_an_upgrade_destroys_nothing_also_with_all_changes_at_once(stack: Stack,
 def test_a_load_balancer_with_chosen_addresses_stays_through_all_changes(stack: Stack, tmp_path: Path) -> None:
     addresses = "{ for subnet in aws_subnet.this : subnet.availability_zone => cidrhost(subnet.cidr_block, 10) }"
     chosen = {MODULE: f"load_balancer_addresses = {addresses}"}
-    with opened(tmp_path, "terraform", stack) as account:
+    with open_account(tmp_path, "terraform", stack) as account:
         account.use_module()
         account.edit(chosen)
         account.destroys(*APPLY)
@@ -81,7 +81,7 @@ def test_a_load_balancer_with_chosen_addresses_stays_through_all_changes(stack: 
 
 @pytest.mark.long
 def test_a_deleted_bucket_is_made_again_as_the_manual_says(stack: Stack, tmp_path: Path) -> None:
-    with opened(tmp_path, "terraform", stack) as account:
+    with open_account(tmp_path, "terraform", stack) as account:
         account.use_module()
         account.destroys(*APPLY)
         s3 = account.client("s3")
@@ -103,7 +103,7 @@ class TestOneStack:
     @pytest.fixture(scope="class", params=["terraform", "tofu"])
     @staticmethod
     def account(request: pytest.FixtureRequest, stack: Stack, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Account]:
-        with opened(tmp_path_factory.mktemp("account"), request.param, stack) as account:
+        with open_account(tmp_path_factory.mktemp("account"), request.param, stack) as account:
             account.use_module()
             account.edit({MODULE: "depends_on = [aws_vpc.this]"})
             account.destroys(*APPLY)

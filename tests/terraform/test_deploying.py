@@ -26,7 +26,7 @@ def region() -> Iterator[Region]:
 
 
 def signed_in(region: Region, policies: tuple[Path, ...]) -> Clients:
-    key = {name.lower(): value for name, value in deploying.user(region.client("iam"), *policies).items()}
+    key = {name.lower(): value for name, value in deploying.create_deployer(region.client("iam"), *policies).items()}
     return lambda service: boto3.client(service, REGION, endpoint_url=region.endpoint, **key)
 
 
@@ -38,12 +38,12 @@ def refused(call: Callable[..., Any], **arguments: Any) -> bool:
     return False
 
 
-@pytest.mark.parametrize("path", [*deploying.BUILD, *deploying.NEW_VPC], ids=lambda path: path.name)
+@pytest.mark.parametrize("path", [*deploying.BUILD_POLICIES, *deploying.NEW_VPC_POLICIES], ids=lambda path: path.name)
 def test_each_file_fits_into_a_managed_policy(path: Path) -> None:
     assert len(re.sub(r"\s", "", path.read_text())) <= LONGEST
 
 
-@pytest.mark.parametrize("policies", [deploying.BUILD, deploying.APPLY], ids=["build", "apply"])
+@pytest.mark.parametrize("policies", [deploying.BUILD_POLICIES, deploying.APPLY_POLICIES], ids=["build", "apply"])
 def test_in_ec2_only_the_own_tag_allows_a_change(region: Region, policies: tuple[Path, ...]) -> None:
     admin, ec2 = region.client("ec2"), signed_in(region, policies)("ec2")
     group = admin.create_security_group(GroupName="payments", Description="not zkboot's")["GroupId"]
@@ -53,7 +53,7 @@ def test_in_ec2_only_the_own_tag_allows_a_change(region: Region, policies: tuple
     ec2.delete_security_group(GroupId=group)
 
 
-@pytest.mark.parametrize("policies", [deploying.BUILD, deploying.APPLY], ids=["build", "apply"])
+@pytest.mark.parametrize("policies", [deploying.BUILD_POLICIES, deploying.APPLY_POLICIES], ids=["build", "apply"])
 def test_other_names_and_the_ensembles_secrets_are_out_of_reach(region: Region, policies: tuple[Path, ...]) -> None:
     client = signed_in(region, policies)
     iam, ssm, s3 = client("iam"), client("ssm"), client("s3")

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab.alarms import alarms
+from tests.lab.alarms import load_alarms
 from zkboot.host import image
 from zkboot.monitoring import metrics, metrics_collector
 from zkboot.settings.keys import Aws, Node, Settings
@@ -34,5 +34,5 @@ def test_one_overdue_member_fires_the_alarm(
         metrics.build_emf_document("orders", "i-1", now, values, {}),
         metrics.build_emf_document("orders", "i-2", now, {"ImageDays": 1}, {}),
     ]
-    alarm = alarms()["image-overdue"]
-    assert alarm.rings("orders", [minute] * alarm.minutes) == bool(fires)
+    alarm = load_alarms()["image-overdue"]
+    assert alarm.fires("orders", [minute] * alarm.minutes) == bool(fires)

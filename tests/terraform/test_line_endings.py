@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from tests.lab.terraform import CHECKOUT, Stack
-from tests.terraform.plans import FILE
+from tests.terraform.plans import TEST_FILE_TEMPLATE
 from tests.terraform.windows import copy_with_crlf
 
 # These options use each template. With a zone's id and no load balancer, the plan knows all that the templates give.
@@ -37,7 +37,7 @@ def test_git_for_windows_checks_files_out_with_lf(tmp_path: Path) -> None:
 def plan_of(stack: Stack) -> dict[str, Any]:
     """Return the planned values of all resources and outputs."""
     (stack.folder / "endings").mkdir(exist_ok=True)
-    (stack.folder / "endings/plan.tftest.hcl").write_text(FILE.format(variables=OPTIONS, overrides=""))
+    (stack.folder / "endings/plan.tftest.hcl").write_text(TEST_FILE_TEMPLATE.format(variables=OPTIONS, overrides=""))
     done = stack.run("test", "-json", "-verbose", "-test-directory=endings")
     assert done.returncode == 0, done.stdout[-3000:]
     (plan,) = (event["test_plan"] for event in map(json.loads, done.stdout.splitlines()) if event["type"] == "test_plan")

@@ -8,7 +8,17 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab.terraform import EXAMPLES, MODULE, OBJECTS, Stack, as_text, blocks, local_values, read, resources
+from tests.lab.terraform import (
+    EXAMPLES,
+    MODULE_DIR,
+    OBJECTS_DIR,
+    Stack,
+    as_text,
+    hcl_blocks,
+    hcl_resources,
+    local_values,
+    read_hcl,
+)
 
 MARKS = {"new-vpc": pytest.mark.slow, "small": pytest.mark.long}  # the typed tutorial applies `small`
 BESIDE = [path for path in EXAMPLES if path.name != "pipeline"]  # test_pipeline.py has the example with a git URL
@@ -17,7 +27,7 @@ BESIDE = [path for path in EXAMPLES if path.name != "pipeline"]  # test_pipeline
 def test_every_file_is_formatted() -> None:
     if not shutil.which("terraform"):
         pytest.skip("NO TERRAFORM: install it to have the stack tested")
-    command = ["terraform", "fmt", "-check", "-recursive", "-diff", str(MODULE)]
+    command = ["terraform", "fmt", "-check", "-recursive", "-diff", str(MODULE_DIR)]
     done = subprocess.run(command, check=False, capture_output=True, text=True)
     assert (done.returncode, done.stdout) == (0, "")
 
@@ -50,10 +60,10 @@ def test_the_module_for_copies(stack: Stack) -> None:
 @pytest.mark.long
 def test_the_archive_of_a_release_plans_by_itself(stack: Stack, tmp_path: Path) -> None:
     archive, folder = tmp_path / "module.tar.gz", tmp_path / "alone"
-    subprocess.run([sys.executable, MODULE / "archive.py", archive], check=True)
+    subprocess.run([sys.executable, MODULE_DIR / "archive.py", archive], check=True)
     folder.mkdir()
     subprocess.run(["tar", "-xf", archive, "-C", folder], check=True)
-    shutil.copytree(MODULE / "tests", folder / "tests")
+    shutil.copytree(MODULE_DIR / "tests", folder / "tests")
     unpacked = stack._replace(folder=folder)
     assert unpacked.init().returncode == 0
     done = unpacked.run("test", "-filter=tests/made_together.tftest.hcl")
@@ -63,14 +73,14 @@ def test_the_archive_of_a_release_plans_by_itself(stack: Stack, tmp_path: Path) 
 # --- every validation and condition is tested
 
 
-def runs(folder: Path = MODULE) -> list[dict[str, object]]:
-    return [body for path in folder.glob("tests/*.tftest.hcl") for run in read(path)["run"] for body in run.values()]
+def runs(folder: Path = MODULE_DIR) -> list[dict[str, object]]:
+    return [body for path in folder.glob("tests/*.tftest.hcl") for run in read_hcl(path)["run"] for body in run.values()]
 
 
-@pytest.mark.parametrize("folder", [MODULE, OBJECTS], ids=lambda path: path.name)
+@pytest.mark.parametrize("folder", [MODULE_DIR, OBJECTS_DIR], ids=lambda path: path.name)
 def test_each_validation_has_a_value_that_it_refuses(folder: Path) -> None:
     """test_objects.py has the cases for the generated validations of objects.tf."""
-    variables = [one for block in read(folder / "variables.tf")["variable"] for one in block.items()]
+    variables = [one for block in read_hcl(folder / "variables.tf")["variable"] for one in block.items()]
     wanted = {name: len(variable["validation"]) for name, variable in variables if "validation" in variable}
     refused = re.findall(r"var\.(\w+)", as_text([run.get("expect_failures", ()) for run in runs(folder)]))
     assert {name: count for name, count in wanted.items() if refused.count(name) < count} == {}
@@ -78,18 +88,18 @@ def test_each_validation_has_a_value_that_it_refuses(folder: Path) -> None:
 
 def test_each_condition_of_a_resource_is_asserted() -> None:
     """A conditional resource is tested in at least two runs: one with the resource, and one without."""
-    conditional = [address for address, body in resources().items() if {"count", "for_each"} & body.keys()]
+    conditional = [address for address, body in hcl_resources().items() if {"count", "for_each"} & body.keys()]
     asserted = [as_text(run.get("assert", ())) for run in runs()]
     assert conditional
     assert [address for address in conditional if sum(address in text for text in asserted) < 2] == []
 
 
 def test_each_check_and_condition_has_a_run_that_breaks_it() -> None:
-    conditions = [f"check.{name}" for name, _ in blocks("check")]
-    conditions += [address for address, body in resources().items() if "precondition" in as_text(body.get("lifecycle", ()))]
+    conditions = [f"check.{name}" for name, _ in hcl_blocks("check")]
+    conditions += [address for address, body in hcl_resources().items() if "precondition" in as_text(body.get("lifecycle", ()))]
     conditions += [
         f"data.{kind}.{name}"
-        for kind, named in blocks("data")
+        for kind, named in hcl_blocks("data")
         for name, body in named.items()
         if "postcondition" in as_text(body.get("lifecycle", ()))
     ]
@@ -102,22 +112,26 @@ def test_each_check_and_condition_has_a_run_that_breaks_it() -> None:
 
 
 def test_the_module_has_no_provider_block_and_downloads_no_module() -> None:
-    assert list(blocks("provider")) == []
-    assert [body["source"] for _, body in blocks("module")] == ["./objects", "./preflight"]
+    assert list(hcl_blocks("provider")) == []
+    assert [body["source"] for _, body in hcl_blocks("module")] == ["./objects", "./preflight"]
 
 
-@pytest.mark.parametrize("folder", [MODULE, *EXAMPLES], ids=lambda path: path.name)
+@pytest.mark.parametrize("folder", [MODULE_DIR, *EXAMPLES], ids=lambda path: path.name)
 def test_there_is_one_provider(folder: Path) -> None:
-    settings = [block for path in folder.glob("*.tf") for block in read(path).get("terraform", ())]
+    settings = [block for path in folder.glob("*.tf") for block in read_hcl(path).get("terraform", ())]
     providers = [provider for block in settings for provider in block["required_providers"]]
-    assert providers == [{"aws": {"source": "hashicorp/aws", "version": "~> 6.17" if folder == MODULE else "~> 6.40"}}]
+    assert providers == [{"aws": {"source": "hashicorp/aws", "version": "~> 6.17" if folder == MODULE_DIR else "~> 6.40"}}]
 
 
 def test_no_arn_names_its_partition() -> None:
-    resources_and_policies = [as_text(resources()), as_text(local_values()), *(p.read_text() for p in MODULE.glob("policies/*"))]
+    resources_and_policies = [
+        as_text(hcl_resources()),
+        as_text(local_values()),
+        *(p.read_text() for p in MODULE_DIR.glob("policies/*")),
+    ]
     assert [found for text in resources_and_policies for found in re.findall(r"\barn:aws[a-z-]*:[^ ]*", text)] == []
 
 
 def test_the_examples_use_the_module_beside_them() -> None:
-    sources = [body["source"] for example in BESIDE for _, body in blocks("module", example)]
+    sources = [body["source"] for example in BESIDE for _, body in hcl_blocks("module", example)]
     assert sources == ["../.."] * len(BESIDE)

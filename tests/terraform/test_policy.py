@@ -10,9 +10,9 @@ import pytest
 from botocore.exceptions import ClientError
 from moto.iam.models import iam_backends
 
-from tests.lab.aws import BUCKET, CLUSTER, REGION, Node, node
+from tests.lab.aws import BUCKET, CLUSTER, REGION, AwsNode, open_aws_node
 from tests.lab.iam import ACCOUNT, PARTITION
-from tests.lab.region import POLICY
+from tests.lab.region import NODE_POLICY_TEMPLATE
 from zkboot.aws import session
 from zkboot.aws.auto_scaling import create_metadata_client
 from zkboot.aws.backup_bucket import S3BackupStore
@@ -32,33 +32,33 @@ WORDS = {
     "backups": f"backups/{CLUSTER}/",
     "streams": f"streams/{CLUSTER}/",
 }
-WHOLE: dict[str, Any] = json.loads(Template(POLICY.read_text()).substitute(WORDS))
+WHOLE: dict[str, Any] = json.loads(Template(NODE_POLICY_TEMPLATE.read_text()).substitute(WORDS))
 STATEMENTS: dict[str, dict[str, Any]] = {statement["Sid"]: statement for statement in WHOLE["Statement"]}
 DENIED = r"AccessDenied|UnauthorizedOperation"
 LOG_GROUP = f"/zkboot/{CLUSTER}"
 
 
 @pytest.fixture(scope="module")
-def shared() -> Iterator[Node]:
-    with node(region=REGION) as found:
+def shared() -> Iterator[AwsNode]:
+    with open_aws_node(region=REGION) as found:
         for group in (LOG_GROUP, "/zkboot/other"):
             found.region.client("logs").create_log_group(logGroupName=group)
         yield found
 
 
 @pytest.fixture
-def found(shared: Node) -> Iterator[Node]:
+def found(shared: AwsNode) -> Iterator[AwsNode]:
     """A node with the whole policy, before and after each test."""
     yield shared
     enforce(shared, WHOLE["Statement"])
 
 
-def enforce(found: Node, statements: list[dict[str, Any]], name: str = "node") -> None:
+def enforce(found: AwsNode, statements: list[dict[str, Any]], name: str = "node") -> None:
     document = json.dumps({"Version": WHOLE["Version"], "Statement": statements})
     iam_backends[ACCOUNT][PARTITION].put_role_policy(role_of(found), name, document)
 
 
-def role_of(found: Node) -> str:
+def role_of(found: AwsNode) -> str:
     return f"zkboot-{found.group.plan.key}"
 
 
@@ -69,28 +69,28 @@ def actions(statement: dict[str, Any]) -> list[str]:
 # --- what zkboot does, by the statement that allows it
 
 
-def keeps_record_and_reports(found: Node) -> None:
+def keeps_record_and_reports(found: AwsNode) -> None:
     for key in (record.record_key(CLUSTER), record.report_key(CLUSTER, found.machine.instance_id)):
         stored = found.store.get(key)
         found.store.put(key, b"{}", stored.etag if stored else None)
         assert found.store.get(key)
 
 
-def forgets_who_is_gone(found: Node) -> None:
+def forgets_who_is_gone(found: AwsNode) -> None:
     key = record.report_key(CLUSTER, f"i-{time.monotonic_ns():x}")
     found.store.put(key, b"{}", None)
     found.store.delete(key)
     assert found.store.get(key) is None
 
 
-def sees_what_is_there_and_what_is_not(found: Node) -> None:
+def sees_what_is_there_and_what_is_not(found: AwsNode) -> None:
     assert found.store.get(record.report_key(CLUSTER, "i-never-was")) is None
     found.store.list(f"control/{CLUSTER}/reports/")
     found.store.list(f"backups/{CLUSTER}/")
     VersionedBucket(found.settings).has_readable_version(f"backups/{CLUSTER}/")
 
 
-def backs_up(found: Node) -> None:
+def backs_up(found: AwsNode) -> None:
     copies_into(S3BackupStore(found.settings), f"backups/{CLUSTER}/{time.monotonic_ns()}")
 
 
@@ -106,7 +106,7 @@ def copies_into(store: S3BackupStore, key: str) -> None:
     store.delete(key)
 
 
-def aborts_what_was_left(found: Node) -> None:
+def aborts_what_was_left(found: AwsNode) -> None:
     aborts_in(S3BackupStore(found.settings), f"backups/{CLUSTER}/")
 
 
@@ -115,45 +115,45 @@ def aborts_in(store: S3BackupStore, prefix: str) -> None:
     assert store.abort_unfinished(f"{prefix}20261122T000000Z.tar.gz") >= 1
 
 
-def writes_its_secrets_once(found: Node) -> None:
+def writes_its_secrets_once(found: AwsNode) -> None:
     name = f"/zkboot/{CLUSTER}/{time.monotonic_ns()}"
     assert found.store.create_secret(name, "first")
     assert not found.store.create_secret(name, "second")
     assert found.store.get_secret(name) == "first"
 
 
-def sees_the_group(found: Node) -> None:
+def sees_the_group(found: AwsNode) -> None:
     assert found.autoscaling.describe_group(frozenset()).desired == 1
     assert found.autoscaling.get_launch_failure_reason() == ""
     assert found.autoscaling.get_hook_wait_period("zkboot-launch")
     assert create_metadata_client(found.settings)._find_group_name(found.machine.instance_id) == "zk"
 
 
-def completes_its_hooks(found: Node) -> None:
+def completes_its_hooks(found: AwsNode) -> None:
     found.autoscaling.send_hook_heartbeat("zkboot-launch")
     found.autoscaling.complete_hook("zkboot-launch")
 
 
-def sets_its_health(found: Node) -> None:
+def sets_its_health(found: AwsNode) -> None:
     """Healthy, because the other tests need this instance."""
     found.client("autoscaling").set_instance_health(InstanceId=found.machine.instance_id, HealthStatus="Healthy")
 
 
-def writes_its_log_and_reads_it(found: Node) -> None:
+def writes_its_log_and_reads_it(found: AwsNode) -> None:
     stream = f"{found.machine.instance_id}/{time.monotonic_ns()}"
     group, now = LogGroup(found.settings.aws, LOG_GROUP), int(time.time() * 1000)
     assert group.put_events(stream, [LogEvent(now, "healthy")]) == 0
     assert stream in [told.stream for told in group.read_events(now, None, stream)]
 
 
-def cannot_overwrite_its_secret(found: Node) -> None:
+def cannot_overwrite_its_secret(found: AwsNode) -> None:
     name = f"/zkboot/{CLUSTER}/{time.monotonic_ns()}"
     assert found.store.create_secret(name, "first")
     with pytest.raises(ClientError, match=DENIED):
         found.client("ssm").put_parameter(Name=name, Value="second", Type="SecureString", Overwrite=True)
 
 
-DONE: dict[str, Callable[[Node], None]] = {
+DONE: dict[str, Callable[[AwsNode], None]] = {
     "OwnRecordAndReports": keeps_record_and_reports,
     "ReportsOfTheGone": forgets_who_is_gone,
     "OwnBackups": backs_up,
@@ -173,14 +173,14 @@ def test_each_statement_has_its_use() -> None:
 
 
 @pytest.mark.parametrize("statement", DONE)
-def test_what_zkboot_does_works_with_exactly_this_policy(found: Node, statement: str) -> None:
+def test_what_zkboot_does_works_with_exactly_this_policy(found: AwsNode, statement: str) -> None:
     DONE[statement](found)
 
 
 @pytest.mark.parametrize(
     ("statement", "action"), [(name, action) for name, statement in STATEMENTS.items() for action in actions(statement)]
 )
-def test_no_action_is_superfluous(found: Node, statement: str, action: str) -> None:
+def test_no_action_is_superfluous(found: AwsNode, statement: str, action: str) -> None:
     others = [name for name in actions(STATEMENTS[statement]) if name != action]
     less = [{**s, "Action": others} if s["Sid"] == statement else s for s in STATEMENTS.values()]
     enforce(found, [s for s in less if s["Action"]])
@@ -204,7 +204,7 @@ ELSEWHERE = (
 
 
 @pytest.fixture
-def elsewhere(found: Node, planned: dict[str, dict[str, Any]]) -> Iterator[list[dict[str, Any]]]:
+def elsewhere(found: AwsNode, planned: dict[str, dict[str, Any]]) -> Iterator[list[dict[str, Any]]]:
     """The statements of this separate policy, enforced."""
     s3 = found.region.client("s3")
     if COPIES not in [bucket["Name"] for bucket in s3.list_buckets()["Buckets"]]:
@@ -216,7 +216,7 @@ def elsewhere(found: Node, planned: dict[str, dict[str, Any]]) -> Iterator[list[
     iam_backends[ACCOUNT][PARTITION].delete_role_policy(role_of(found), "backups")
 
 
-def keeps_copies(found: Node) -> None:
+def keeps_copies(found: AwsNode) -> None:
     second = S3BackupStore.for_copy_bucket(found.settings._replace(backup=found.settings.backup._replace(copy_bucket=COPIES)))
     assert second is not None
     copies_into(second, f"{PREFIX}{time.monotonic_ns()}")
@@ -225,7 +225,7 @@ def keeps_copies(found: Node) -> None:
     aborts_in(second, PREFIX)
 
 
-def test_copies_are_kept_with_the_policy_that_is_there_for_them(found: Node, elsewhere: list[dict[str, Any]]) -> None:
+def test_copies_are_kept_with_the_policy_that_is_there_for_them(found: AwsNode, elsewhere: list[dict[str, Any]]) -> None:
     assert {action for statement in elsewhere for action in actions(statement)} == set(ELSEWHERE)
     keeps_copies(found)
     with pytest.raises(ClientError, match=DENIED):
@@ -233,7 +233,7 @@ def test_copies_are_kept_with_the_policy_that_is_there_for_them(found: Node, els
 
 
 @pytest.mark.parametrize("action", ELSEWHERE)
-def test_no_action_on_copies_is_superfluous(found: Node, elsewhere: list[dict[str, Any]], action: str) -> None:
+def test_no_action_on_copies_is_superfluous(found: AwsNode, elsewhere: list[dict[str, Any]], action: str) -> None:
     less = [{**s, "Action": [name for name in actions(s) if name != action]} for s in elsewhere]
     enforce(found, less, "backups")
     with pytest.raises((UnknownFact, ClientError), match=DENIED):
@@ -275,14 +275,14 @@ FORBIDDEN: dict[str, tuple[str, str, dict[str, Any]]] = {
 
 
 @pytest.mark.parametrize("deed", FORBIDDEN)
-def test_what_is_forbidden_is_denied(found: Node, deed: str) -> None:
+def test_what_is_forbidden_is_denied(found: AwsNode, deed: str) -> None:
     service, call, parameters = FORBIDDEN[deed]
     whom = {"s3": {"Bucket": BUCKET}, "autoscaling": {"AutoScalingGroupName": "zk"}}.get(service, {})
     with pytest.raises(ClientError, match=DENIED):
         getattr(session.ClientCache(found.settings.aws).get_client(service), call)(**whom, **parameters)
 
 
-def test_the_hooks_of_another_group_are_not_completed(found: Node) -> None:
+def test_the_hooks_of_another_group_are_not_completed(found: AwsNode) -> None:
     found.region.group(0, name="other", cluster="other")
     hook = {"AutoScalingGroupName": "other", "LifecycleHookName": "zkboot-launch", "InstanceId": found.machine.instance_id}
     with pytest.raises(ClientError, match=DENIED):

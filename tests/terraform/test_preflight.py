@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from tests.lab import deploying
-from tests.lab.full.apply import PROVIDER
+from tests.lab.full.apply import PROVIDER_SETTINGS
 from tests.lab.terraform import Stack
-from tests.terraform.account import Account, opened
+from tests.terraform.account import Account, open_account
 
 LOOK_UPS = r'"(servicequotas:\w+|ec2:(GetEbsDefaultKmsKeyId|DescribeVpcAttribute|DescribeRouteTables))",'
 PREFLIGHT = "-var=preflight=true"
@@ -19,7 +19,7 @@ PREFLIGHT = "-var=preflight=true"
 @pytest.fixture
 def account(stack: Stack, tmp_path: Path) -> Iterator[Account]:
     """A new account with a quota of 5 vCPUs, a default key of its own, and a VPC without DNS hostnames."""
-    with opened(tmp_path, "terraform", stack, deploying.APPLY) as account:
+    with open_account(tmp_path, "terraform", stack, deploying.APPLY_POLICIES) as account:
         ec2 = account.client("ec2")
         ec2.modify_ebs_default_kms_key_id(KmsKeyId=account.client("kms").create_key()["KeyMetadata"]["Arn"])
         vpc = ec2.create_vpc(CidrBlock="10.0.0.0/16")["Vpc"]["VpcId"]
@@ -35,7 +35,11 @@ def account(stack: Stack, tmp_path: Path) -> Iterator[Account]:
         }
         account.use_module()
         (tmp_path / "main.tf").unlink()
-        root = {"provider": {"aws": PROVIDER}, "variable": {"preflight": {"default": None}}, "module": {"zookeeper": module}}
+        root = {
+            "provider": {"aws": PROVIDER_SETTINGS},
+            "variable": {"preflight": {"default": None}},
+            "module": {"zookeeper": module},
+        }
         (tmp_path / "main.tf.json").write_text(json.dumps(root))
         yield account
 
@@ -43,8 +47,8 @@ def account(stack: Stack, tmp_path: Path) -> Iterator[Account]:
 def without_the_look_ups(account: Account) -> None:
     """Sign in with the policies of 0.9.0, which allow none of them."""
     former = account.folder / "former.json"
-    former.write_text(re.sub(LOOK_UPS, "", deploying.APPLY[0].read_text()))
-    account.environment |= deploying.user(account.client("iam"), former, *deploying.APPLY[1:])
+    former.write_text(re.sub(LOOK_UPS, "", deploying.APPLY_POLICIES[0].read_text()))
+    account.environment |= deploying.create_deployer(account.client("iam"), former, *deploying.APPLY_POLICIES[1:])
 
 
 def warnings(account: Account, *command: str) -> list[str]:
@@ -67,7 +71,7 @@ def test_the_plan_warns_of_the_account_and_a_refusal_is_only_a_warning(account: 
 
 @pytest.mark.slow
 def test_the_tutorials_plan_has_no_warning_in_a_good_account(stack: Stack, tmp_path: Path) -> None:
-    with opened(tmp_path, "terraform", stack, deploying.NEW_VPC) as account:
+    with open_account(tmp_path, "terraform", stack, deploying.NEW_VPC_POLICIES) as account:
         use_the_tutorials_stack(account)
         assert warnings(account, "plan") == []
         too_many = " ".join(warnings(account, "plan", "-var=desired_capacity=2"))
@@ -78,7 +82,7 @@ def use_the_tutorials_stack(account: Account) -> None:
     account.use_module()
     example = (account.folder / "terraform/examples/small/main.tf").read_text()
     (account.folder / "main.tf").write_text(example.replace('"../.."', '"./terraform"').replace("../../../build/", ""))
-    (account.folder / "lab_override.tf.json").write_text(json.dumps({"provider": {"aws": PROVIDER}}))
+    (account.folder / "lab_override.tf.json").write_text(json.dumps({"provider": {"aws": PROVIDER_SETTINGS}}))
 
 
 @pytest.mark.long

@@ -5,8 +5,8 @@ from string import Template
 
 import pytest
 
-from tests.lab.iam import ACCOUNT, PARTITION, Call, allowed
-from tests.lab.terraform import CHECKOUT, MODULE
+from tests.lab.iam import ACCOUNT, PARTITION, ApiCall, policies_allow
+from tests.lab.terraform import CHECKOUT, MODULE_DIR
 
 ROLES = ("viewer", "operator", "rescuer", "administrator")
 HERE = f"eu-west-1:{ACCOUNT}"
@@ -72,16 +72,16 @@ def policies(role: str) -> list[str]:
     """Return the policies of this role of the cluster `orders`."""
     words = {"partition": PARTITION, "region": "eu-west-1", "account": ACCOUNT, "bucket": "zkboot-orders", "cluster": "orders"}
     words |= {"backups": "backups/orders/", "streams": "streams/orders/"}
-    files = [MODULE / f"policies/{name}.json.tftpl" for name in ROLES[: ROLES.index(role) + 1]]
+    files = [MODULE_DIR / f"policies/{name}.json.tftpl" for name in ROLES[: ROLES.index(role) + 1]]
     return [Template(path.read_text()).substitute(words) for path in files]
 
 
-def call(command: str, cluster: str) -> Call:
+def call(command: str, cluster: str) -> ApiCall:
     service, operation = re.findall(r"[\w-]+", command)[:2]
     _, resource, *action = TYPED[command]
     arn = "*" if resource == "*" else f"arn:{PARTITION}:{resource.replace('CLUSTER', cluster)}"
     context = {"aws:ResourceTag/zkboot:cluster": cluster, "s3:prefix": f"control/{cluster}/record.json"}
-    return Call("", "", "", action[0] if action else f"{service}:{operation.title().replace('-', '')}", (arn,), context, "")
+    return ApiCall("", "", "", action[0] if action else f"{service}:{operation.title().replace('-', '')}", (arn,), context, "")
 
 
 def test_each_command_that_is_shown_has_a_role() -> None:
@@ -96,8 +96,8 @@ def test_each_command_that_is_shown_has_a_role() -> None:
 def test_a_role_may_type_its_commands_for_its_own_cluster_and_no_others(role: str) -> None:
     own = {command for command, (least, *_) in TYPED.items() if ROLES.index(least) <= ROLES.index(role)}
     everywhere = {command for command in own if TYPED[command][1] == "*"}
-    assert {command for command in TYPED if allowed(call(command, "orders"), policies(role))} == own
-    assert {command for command in TYPED if allowed(call(command, "orders-2"), policies(role))} == everywhere
+    assert {command for command in TYPED if policies_allow(call(command, "orders"), policies(role))} == own
+    assert {command for command in TYPED if policies_allow(call(command, "orders-2"), policies(role))} == everywhere
 
 
 @pytest.mark.parametrize(
@@ -106,5 +106,5 @@ def test_a_role_may_type_its_commands_for_its_own_cluster_and_no_others(role: st
 def test_a_rescuer_can_start_an_instance_with_a_customer_managed_key(role: str, service: str, expected: bool) -> None:
     """EC2 creates a grant in the caller's name. The key can belong to another account, such as that of a shared image."""
     key = f"arn:{PARTITION}:kms:eu-west-1:210987654321:key/1"
-    grant = Call("", "", "", "kms:CreateGrant", (key,), {"kms:ViaService": f"{service}.eu-west-1.amazonaws.com"}, "")
-    assert allowed(grant, policies(role)) == expected
+    grant = ApiCall("", "", "", "kms:CreateGrant", (key,), {"kms:ViaService": f"{service}.eu-west-1.amazonaws.com"}, "")
+    assert policies_allow(grant, policies(role)) == expected

@@ -6,7 +6,7 @@ from typing import NamedTuple
 import pytest
 
 from tests.lab.terraform import Stack
-from tests.terraform.plans import Outcome, plans
+from tests.terraform.plans import PlanOutcome, plan_cases
 from zkboot.settings import validation
 from zkboot.settings.keys import Aws, Settings, Zookeeper
 
@@ -241,13 +241,13 @@ WRONG = {
 
 
 @pytest.fixture(scope="module")
-def outcomes(stack: Stack) -> dict[str, Outcome]:
-    return plans(stack, "sentences", {name: (wrong.variables, wrong.found) for name, wrong in WRONG.items()})
+def outcomes(stack: Stack) -> dict[str, PlanOutcome]:
+    return plan_cases(stack, "sentences", {name: (wrong.variables, wrong.found) for name, wrong in WRONG.items()})
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", WRONG)
-def test_the_sentence_says_what_to_change(outcomes: dict[str, Outcome], name: str) -> None:
+def test_the_sentence_says_what_to_change(outcomes: dict[str, PlanOutcome], name: str) -> None:
     (error,) = outcomes[name].errors
     assert WRONG[name].sentence in error["detail"]
     assert "tulips" not in str((error["detail"], error.get("snippet", {}).get("values"))), "Terraform prints a password"

@@ -15,9 +15,9 @@ from typing import Any
 import pytest
 
 from tests.lab import settings_cases as cases
-from tests.lab.settings import merged
-from tests.lab.terraform import CHECKOUT, MODULE, Stack, local_values
-from tests.lab.user_data import zkboot_toml
+from tests.lab.settings import deep_merge
+from tests.lab.terraform import CHECKOUT, MODULE_DIR, Stack, local_values
+from tests.lab.user_data import render_zkboot_toml
 from zkboot.errors import SettingsError
 from zkboot.settings import loading
 from zkboot.settings.keys import KEYS
@@ -78,11 +78,11 @@ def accepted_cases() -> Iterator[dict[str, Any]]:
 
 def all_cases() -> Iterator[dict[str, Any]]:
     yield from accepted_cases()
-    yield from (nested({key: value}) for key, (value, _) in cases.WRONG.items())
+    yield from (nested({key: value}) for key, (value, _) in cases.INVALID_VALUES.items())
     yield from (settings for settings, _ in cases.UNKNOWN_KEYS)
-    yield from (typed(overrides) for overrides, _ in (*cases.IMPOSSIBLE, *cases.WRONG_BACKUPS))
-    yield from map(typed, cases.WITH_SECRETS)
-    yield from (typed({"zookeeper.extra.some.key": value}) for value in cases.NOT_FOR_ZOO_CFG)
+    yield from (typed(overrides) for overrides, _ in (*cases.INVALID_OVERRIDES, *cases.INVALID_BACKUP_OVERRIDES))
+    yield from map(typed, cases.OVERRIDES_WITH_SECRETS)
+    yield from (typed({"zookeeper.extra.some.key": value}) for value in cases.INVALID_ZOO_CFG_VALUES)
     for name, value, _ in cases.HARMFUL_PROPERTIES:
         yield {"zookeeper": {"extra": {name: value}}}
         yield {"zookeeper": {"jvm_flags": [f"-Dzookeeper.{name}={value}"]}}
@@ -91,7 +91,7 @@ def all_cases() -> Iterator[dict[str, Any]]:
 
 
 def node_refuses(settings: Mapping[str, Any], path: Path) -> bool:
-    path.write_text(zkboot_toml(merged({"cluster": "orders", "aws": {"bucket": "orders"}}, settings)))
+    path.write_text(render_zkboot_toml(deep_merge({"cluster": "orders", "aws": {"bucket": "orders"}}, settings)))
     try:
         loading.load_settings(str(path))
     except SettingsError:
@@ -102,8 +102,8 @@ def node_refuses(settings: Mapping[str, Any], path: Path) -> bool:
 def plan_errors(stack: Stack, folder: Path, given: list[dict[str, Any]]) -> dict[int, str]:
     """Return the error of each refused case, by the case's number."""
     for name in ("settings.tf", "settings.json", "contradictions.json"):
-        (folder / name).write_text((MODULE / name).read_text().replace("module.objects.", "var."))
-    (variable,) = re.findall(r'(?ms)^variable "settings" \{.*?^\}', (MODULE / "variables.tf").read_text())
+        (folder / name).write_text((MODULE_DIR / name).read_text().replace("module.objects.", "var."))
+    (variable,) = re.findall(r'(?ms)^variable "settings" \{.*?^\}', (MODULE_DIR / "variables.tf").read_text())
     (folder / "main.tf").write_text(variable + FRAME)
     for number, settings in enumerate(given):
         run = f'run "case" {{\n command = plan\n variables {{\n settings = {json.dumps(settings)}\n }}\n}}\n'

@@ -25,13 +25,13 @@ from typing import Any, NamedTuple
 from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeRemainingColumn
 
-from tests.lab.cache import CACHE
+from tests.lab.cache import CACHE_DIR
 from tests.lab.sim import schedule
-from tests.lab.sim.quick import quick
+from tests.lab.sim.speed_patches import with_speed_patches
 from tests.tools.report.code import statements
 
 ROOT = Path(__file__).parents[2]
-STATE = CACHE / "soak.json"
+STATE = CACHE_DIR / "soak.json"
 REPLAYED = "`.venv/bin/python -m tests.lab.sim --seed {seed} --shrink` tells it"
 CHUNK = 50
 SAVE_SECONDS = 5.0
@@ -48,7 +48,7 @@ class Part(NamedTuple):
 def play(first: int) -> Part:
     """Play the schedules of one chunk."""
     failed, sums = {}, Counter[str]()
-    with quick(), uncollected():
+    with with_speed_patches(), uncollected():
         for seed in range(first, first + CHUNK):
             outcome = schedule.run(seed)
             sums.update(

@@ -3,6 +3,6 @@
 from pathlib import Path
 
 
-def program(path: Path, text: str) -> None:
+def write_shell_script(path: Path, text: str) -> None:
     path.write_text(f"#!/bin/sh\n{text}\n")
     path.chmod(0o755)

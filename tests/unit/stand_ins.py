@@ -2,13 +2,13 @@
 
 from itertools import count
 
-from tests.lab.stream import Bucket
+from tests.lab.stream import MemoryBucket
 from zkboot.backup.store import ObjectListing
 from zkboot.errors import StaleState
 from zkboot.world import StoredObject
 
 
-class TimedBucket(Bucket):
+class TimedBucket(MemoryBucket):
     """A bucket that takes uploads, and whose clock the test sets."""
 
     def __init__(self, now: float) -> None:
@@ -26,7 +26,7 @@ class TimedBucket(Bucket):
 
 
 class Upload:
-    def __init__(self, bucket: Bucket, key: str) -> None:
+    def __init__(self, bucket: MemoryBucket, key: str) -> None:
         self.bucket, self.key, self.body = bucket, key, bytearray()
 
     def send(self, data: bytes) -> None:

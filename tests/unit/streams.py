@@ -4,8 +4,8 @@ import random
 import struct
 from typing import NamedTuple
 
-from tests.lab.stream import BACKUPS, STREAMS, Bucket
-from tests.unit.backups import manifest_of
+from tests.lab.stream import BACKUPS_PREFIX, STREAMS_PREFIX, MemoryBucket
+from tests.unit.backups import make_manifest
 from zkboot.backup import catalogue
 from zkboot.backup import manifest as manifests
 from zkboot.backup.manifest import MANIFEST_SUFFIX, TARBALL_SUFFIX, VERIFIED_SUFFIX, TarballFile
@@ -14,9 +14,9 @@ from zkboot.settings.keys import Aws, Backup, Settings
 from zkboot.stream import segments
 from zkboot.zookeeper.file_formats import data_files
 
-BEGAN = 1_700_000_000  # seconds
-SETTINGS = Settings("test", Aws(bucket="b"), backup=Backup(prefix=BACKUPS, bucket="b"))
-NOTHING = {
+START_TIME = 1_700_000_000  # seconds
+SETTINGS = Settings("test", Aws(bucket="b"), backup=Backup(prefix=BACKUPS_PREFIX, bucket="b"))
+EMPTY_MANIFEST_FIELDS = {
     "first": 1,
     "largest": 1,
     "size": 0,
@@ -26,22 +26,22 @@ NOTHING = {
 }
 
 
-class Written(NamedTuple):
+class TimedTransaction(NamedTuple):
     """A transaction, and when it was written, in seconds."""
 
     zxid: int
     instant: int
 
 
-class State(NamedTuple):
+class StateBefore(NamedTuple):
     """The data before a transaction: `history` goes by the zxids, and `until_then` by the clock.
 
     The two differ after a restore. The writes that the restore discarded count as present until the new generation writes.
     """
 
-    one: Written
-    history: list[Written]
-    until_then: list[Written]
+    one: TimedTransaction
+    history: list[TimedTransaction]
+    until_then: list[TimedTransaction]
 
 
 class Cluster:
@@ -49,12 +49,12 @@ class Cluster:
 
     def __init__(self, seed: int) -> None:
         self.random = random.Random(seed)
-        self.bucket = Bucket()
-        self.now, self.generation, self.epoch = BEGAN, 1, 1
-        self.history: list[Written] = []
-        self.states: list[State] = []
+        self.bucket = MemoryBucket()
+        self.now, self.generation, self.epoch = START_TIME, 1, 1
+        self.history: list[TimedTransaction] = []
+        self.states: list[StateBefore] = []
         self.written = self.history  # the history when something was written last
-        self.log: list[Written] = []  # what the servers have logged and not sent yet
+        self.log: list[TimedTransaction] = []  # what the servers have logged and not sent yet
         self.after = 0
 
     def write(self, count: int) -> None:
@@ -62,10 +62,10 @@ class Cluster:
             self.now += 10
             last = self.history[-1].zxid if self.history else 0
             zxid = last + 1 if last >> 32 == self.epoch else (self.epoch << 32) + 1
-            one = Written(zxid, self.now)
-            self.states.append(State(one, self.history, self.written))
-            self.history = self.written = [*self.history, one]
-            self.log.append(one)
+            transaction = TimedTransaction(zxid, self.now)
+            self.states.append(StateBefore(transaction, self.history, self.written))
+            self.history = self.written = [*self.history, transaction]
+            self.log.append(transaction)
 
     def ship(self) -> None:
         """Upload the same transactions from three servers, each in segments of its own. Together the segments have no gap."""
@@ -78,27 +78,27 @@ class Cluster:
                 begin = end
         self.after, self.log = self.log[-1].zxid if self.log else self.after, []
 
-    def put(self, server: int, after: int, found: list[Written], ending: str = "") -> None:
+    def put(self, server: int, after: int, transactions: list[TimedTransaction], ending: str = "") -> None:
         key = segments.build_segment_key(
-            STREAMS, ClusterIdentity("c", self.generation), after, found[-1].zxid if found else after, server
+            STREAMS_PREFIX, ClusterIdentity("c", self.generation), after, transactions[-1].zxid if transactions else after, server
         )
-        self.bucket.put(key + ending, segments.encode_segment(map(record, found)))
+        self.bucket.put(key + ending, segments.encode_segment(map(pack_transaction, transactions)))
 
     def back_up(self) -> None:
         self.put_backup(self.now + 1, self.generation, self.history[-1].zxid)
 
     def put_backup(self, began: float, generation: int, last: int) -> None:
         name = manifests.backup_name_at(began)
-        made = manifest_of({**NOTHING, "last": last})._replace(name=name, generation=generation)
-        self.bucket.put(f"{BACKUPS}{name}{TARBALL_SUFFIX}", b"")
-        self.bucket.put(f"{BACKUPS}{name}{MANIFEST_SUFFIX}", manifests.serialize_manifest(made))
+        made = make_manifest({**EMPTY_MANIFEST_FIELDS, "last": last})._replace(name=name, generation=generation)
+        self.bucket.put(f"{BACKUPS_PREFIX}{name}{TARBALL_SUFFIX}", b"")
+        self.bucket.put(f"{BACKUPS_PREFIX}{name}{MANIFEST_SUFFIX}", manifests.serialize_manifest(made))
 
     def lose_leader(self) -> None:
         """Elect a new leader. It may lack the old leader's last proposals, which that server uploaded as its log tail."""
         self.ship()
         last = self.history[-1].zxid
         if last >> 32 == self.epoch and self.random.random() < 0.5:
-            dead = [Written(last + 1 + number, self.now + 1) for number in range(self.random.randint(1, 9))]
+            dead = [TimedTransaction(last + 1 + number, self.now + 1) for number in range(self.random.randint(1, 9))]
             self.put(1, last, dead, segments.LOG_TAIL_SUFFIX)
         self.epoch += 1
         self.write(1)  # this shows that the proposals were not committed
@@ -123,11 +123,11 @@ class Cluster:
     first_backup = 0
 
 
-def record(one: Written) -> bytes:
-    return data_files.encode_record(struct.pack(">qiqqi", 7, 1, one.zxid, one.instant * 1000, 1) + b"x")
+def pack_transaction(transaction: TimedTransaction) -> bytes:
+    return data_files.encode_record(struct.pack(">qiqqi", 7, 1, transaction.zxid, transaction.instant * 1000, 1) + b"x")
 
 
-def backed_up_twice() -> tuple[Cluster, str, str]:
+def cluster_with_two_backups() -> tuple[Cluster, str, str]:
     """Return a cluster with two verified backups and a whole stream, and the names of the backups."""
     cluster = Cluster(1)
     for _ in range(2):
@@ -135,7 +135,7 @@ def backed_up_twice() -> tuple[Cluster, str, str]:
         cluster.back_up()
     cluster.write(5)
     cluster.ship()
-    first, second = (entry.name for entry in catalogue.read_catalogue(cluster.bucket, BACKUPS).entries)
+    first, second = (entry.name for entry in catalogue.read_catalogue(cluster.bucket, BACKUPS_PREFIX).entries)
     for name in (first, second):
-        cluster.bucket.put(f"{BACKUPS}{name}{VERIFIED_SUFFIX}", b"")
+        cluster.bucket.put(f"{BACKUPS_PREFIX}{name}{VERIFIED_SUFFIX}", b"")
     return cluster, first, second

@@ -13,8 +13,8 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from tests.lab.zk_data import record, write_log, write_snapshot
-from tests.unit.backups import NAME, manifest_of
+from tests.lab.zk_data import pack_log_entry, write_log, write_snapshot
+from tests.unit.backups import NAME, make_manifest
 from zkboot.backup import file_selection, gzip_stream, tarball
 from zkboot.backup import manifest as manifests
 from zkboot.backup.gzip_stream import FAST_ZLIB, GzipLibrary
@@ -50,7 +50,7 @@ def written(folder: Path, wanted: int = 0) -> tuple[Manifest, bytes]:
 def send(found: file_selection.BackupFileSet) -> tuple[Manifest, bytes]:
     sent: list[bytes] = []
     made = tarball.write_tarball(found, 1.7e9, LARGEST, sent.append)
-    return manifest_of(made._asdict()), b"".join(sent)
+    return make_manifest(made._asdict()), b"".join(sent)
 
 
 def check(manifest: Manifest, body: bytes, library: GzipLibrary = zlib) -> dict[str, bytes]:
@@ -116,9 +116,9 @@ def test_an_empty_log_is_left_out(data: Path) -> None:
 
 def test_a_record_cut_by_a_power_cut_is_left_out(data: Path) -> None:
     whole = (data / "log.9").read_bytes()[:-1000]
-    (data / "log.9").write_bytes(whole + record(12)[:20])
+    (data / "log.9").write_bytes(whole + pack_log_entry(12)[:20])
     assert written(data)[0].last == 11
-    (data / "log.9").write_bytes(whole + record(12)[:20] + bytes(1000))
+    (data / "log.9").write_bytes(whole + pack_log_entry(12)[:20] + bytes(1000))
     assert written(data)[0].last == 11
 
 
@@ -212,7 +212,7 @@ def test_a_log_that_grows_all_the_time(data: Path) -> None:
             for zxid in range(12, 20_000):
                 if ended.is_set():
                     return
-                for part in (record(zxid)[:15], record(zxid)[15:]):
+                for part in (pack_log_entry(zxid)[:15], pack_log_entry(zxid)[15:]):
                     file.write(part)
 
     thread = threading.Thread(target=grow)
@@ -436,7 +436,7 @@ def test_a_broken_record_in_an_older_log_is_damage_although_the_next_log_begins_
     """No gap between the two logs shows that the rest of the older one is missing."""
     write_snapshot(tmp_path, 1)
     older = write_log(tmp_path, range(1, 6))
-    older.write_bytes(older.read_bytes().replace(record(4), record(4).replace(b"transaction", b"transgressn")))
+    older.write_bytes(older.read_bytes().replace(pack_log_entry(4), pack_log_entry(4).replace(b"transaction", b"transgressn")))
     write_log(tmp_path, [(1 << 32) + 1])
     with pytest.raises(DamagedData, match=older.name):
         written(tmp_path, wanted=2)
@@ -445,7 +445,7 @@ def test_a_broken_record_in_an_older_log_is_damage_although_the_next_log_begins_
 def test_a_backup_waits_a_second_for_a_record_that_the_server_is_writing(data: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     log, pauses = data / "log.9", list[float]()
     finished = log.read_bytes()
-    log.write_bytes(finished.replace(record(11), record(11).replace(b"a trans", bytes(7))))
+    log.write_bytes(finished.replace(pack_log_entry(11), pack_log_entry(11).replace(b"a trans", bytes(7))))
 
     def sleep(seconds: float) -> None:
         pauses.append(seconds)

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from tests.unit.backups import manifest_of
+from tests.unit.backups import make_manifest
 from zkboot.backup.sequence_verifier import has_extended_types, require_compatible_settings
 from zkboot.errors import IncompatibleSettings
 from zkboot.settings.keys import Aws, Settings, Zookeeper
@@ -24,7 +24,7 @@ EMPTY = {"first": 1, "last": 2, "largest": 0, "size": 0, "sha256": "", "pieces":
     ],
 )
 def test_znodes_with_a_time_to_live_go_only_where_they_are_kept(zookeeper: dict[str, Any], known: bool) -> None:
-    settings, plain = Settings("demo", Aws("bucket"), zookeeper=Zookeeper(**zookeeper)), manifest_of(dict(EMPTY))
+    settings, plain = Settings("demo", Aws("bucket"), zookeeper=Zookeeper(**zookeeper)), make_manifest(dict(EMPTY))
     assert has_extended_types(settings) is known
     require_compatible_settings(plain, settings)
     if known:
@@ -36,7 +36,7 @@ def test_znodes_with_a_time_to_live_go_only_where_they_are_kept(zookeeper: dict[
 
 @pytest.mark.parametrize("record", [70 << 20, 200 << 20])
 def test_the_setting_is_named_with_which_a_server_loads_the_longest_record(record: int) -> None:
-    manifest = manifest_of(EMPTY | {"largest": record})
+    manifest = make_manifest(EMPTY | {"largest": record})
     settings = Settings("demo", Aws("bucket"))
     with pytest.raises(IncompatibleSettings, match=r"Set zookeeper\.jute_maxbuffer = \d+ or more") as raised:
         require_compatible_settings(manifest, settings)

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from tests.unit.backups import quorum
+from tests.unit.backups import make_quorum
 from zkboot.backup import catalogue
 from zkboot.backup import manifest as manifests
 from zkboot.backup.manifest import backup_name_at, start_time_from_name
@@ -35,10 +35,10 @@ def listed(date: float, *objects: str, **modified: float) -> catalogue.Catalogue
 @pytest.mark.parametrize(
     ("seen", "order"),
     [
-        (quorum(1), (2, 3, 1)),
-        (quorum(2), (1, 3, 2)),
-        (quorum(1, observers=(4, 5)), (4, 5, 2, 3, 1)),
-        (quorum(1, observers=(4,), silent=(2, 4)), (3, 1)),
+        (make_quorum(1), (2, 3, 1)),
+        (make_quorum(2), (1, 3, 2)),
+        (make_quorum(1, observers=(4, 5)), (4, 5, 2, 3, 1)),
+        (make_quorum(1, observers=(4,), silent=(2, 4)), (3, 1)),
     ],
 )
 def test_an_observer_or_a_follower_before_the_leader(seen: Quorum, order: tuple[int, ...]) -> None:
@@ -46,7 +46,7 @@ def test_an_observer_or_a_follower_before_the_leader(seen: Quorum, order: tuple[
 
 
 def test_the_first_goes_at_once_the_others_when_it_does_not() -> None:
-    seen = quorum(1)
+    seen = make_quorum(1)
     assert schedule.reason_to_wait_for_other_members(seen, 2, 0.0) == ""
     assert (
         schedule.reason_to_wait_for_other_members(seen, 3, 60.0)
@@ -64,14 +64,14 @@ def test_the_first_goes_at_once_the_others_when_it_does_not() -> None:
 
 
 def test_one_follower_makes_the_first_backup_while_others_still_observe() -> None:
-    seen = quorum(1, observers=(4, 5))
+    seen = make_quorum(1, observers=(4, 5))
     assert [
         own for own in (None, 1, 2, 3, 4, 5) if due_checks.is_lowest_id_follower(SimpleNamespace(quorum=seen, server_id=own))
     ] == [2]
 
 
 def test_exactly_one_goes_while_none_is_late() -> None:
-    for seen in (quorum(1), quorum(3), quorum(2, observers=(4,)), quorum(2, silent=(1,))):
+    for seen in (make_quorum(1), make_quorum(3), make_quorum(2, observers=(4,)), make_quorum(2, silent=(1,))):
         assert [i for i in range(6) if not schedule.reason_to_wait_for_other_members(seen, i, 0.0)] == [
             schedule.rank_members_for_backup(seen)[0]
         ]

@@ -5,7 +5,7 @@ import select
 import signal
 from pathlib import Path
 
-from tests.unit.programs import program
+from tests.unit.programs import write_shell_script
 from zkboot.restore import scratch_server
 from zkboot.settings import sizing
 from zkboot.settings.keys import Aws, Node, Settings
@@ -14,7 +14,7 @@ from zkboot.settings.keys import Aws, Node, Settings
 def test_if_zkboot_is_killed_its_scratch_server_ends_too(tmp_path: Path) -> None:
     """The script kills zkboot, and holds a pipe open until its own end."""
     os.mkfifo(tmp_path / "runs")
-    program(tmp_path / "java", f'exec >{tmp_path}/runs; kill -KILL "$ZKBOOT"; exec sleep 600')
+    write_shell_script(tmp_path / "java", f'exec >{tmp_path}/runs; kill -KILL "$ZKBOOT"; exec sleep 600')
     (tmp_path / "lib").mkdir()
     (tmp_path / "lib/zookeeper.jar").touch()
     node = Node(state_dir=f"{tmp_path}/state", java=f"{tmp_path}/java", zookeeper_home=str(tmp_path))

@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 
-from tests.lab.stream import repository
-from tests.unit.backups import manifest_of
+from tests.lab.stream import make_repository
+from tests.unit.backups import make_manifest
 from zkboot.backup import age_file, catalogue
 from zkboot.backup.manifest import (
     CURRENT_SUFFIX,
@@ -57,7 +57,7 @@ class Shelf:
         }
         self.objects: dict[str, bytes] = {}
         for name, cluster_id in held:
-            made = manifest_of({"first": 1, "last": 2, "largest": 1, **none})
+            made = make_manifest({"first": 1, "last": 2, "largest": 1, **none})
             whose = made._replace(name=name, cluster="orders", cluster_id=cluster_id)
             self.objects |= {f"{PREFIX}{name}{MANIFEST_SUFFIX}": serialize_manifest(whose)}
             self.objects |= {f"{PREFIX}{name}{ending}": b"" for ending in (TARBALL_SUFFIX, VERIFIED_SUFFIX)}
@@ -202,7 +202,7 @@ def test_the_rules_of_one_region_delete_nothing_of_the_other(settings: Settings)
     world: Any = SimpleNamespace(store=SimpleNamespace(get=lambda key: None))
     strict = settings._replace(backup=settings.backup._replace(keep_count=1, keep_days=0, stream_days=0))
     planned = prune.plan_prune(
-        world, BackupRepository.from_settings(second, strict), strict, backup_listing.read_listing(repository(first, PREFIX))
+        world, BackupRepository.from_settings(second, strict), strict, backup_listing.read_listing(make_repository(first, PREFIX))
     )
     assert planned.backups_to_delete == (OLD,) and planned.segments_to_delete == (streams["eu"],)
     assert planned.keep_reasons[US] == "it belongs to cluster us, which may still run"
@@ -231,7 +231,7 @@ def test_a_rehearsal_in_the_bucket_of_copies_deletes_nothing_of_production(
         shelf.list = without_the_stream
     strict = settings._replace(backup=settings.backup._replace(keep_count=1, keep_days=0, stream_days=0))
     world: Any = SimpleNamespace(store=None)
-    planned = prune.plan_prune(world, repository(shelf, PREFIX), strict)
+    planned = prune.plan_prune(world, make_repository(shelf, PREFIX), strict)
     assert (planned.backups_to_delete, planned.segments_to_delete) == ((own_old,) if recorded else (), ())
 
 
@@ -244,13 +244,13 @@ def test_older_imports_are_deleted_unless_they_may_be_another_clusters(
     monkeypatch.setattr(prune.records, "read_record", lambda *_: (SimpleNamespace(cluster_id="us", intent=None, state=None), ""))
     strict = settings._replace(backup=settings.backup._replace(keep_count=1, keep_days=0))
     world: Any = SimpleNamespace(store=None)
-    assert prune.plan_prune(world, repository(shelf, PREFIX), strict).backups_to_delete == (OLD,)
+    assert prune.plan_prune(world, make_repository(shelf, PREFIX), strict).backups_to_delete == (OLD,)
     shelf.objects |= Shelf([("20261122T140000Z", "eu")]).objects
-    assert prune.plan_prune(world, repository(shelf, PREFIX), strict).backups_to_delete == ()
+    assert prune.plan_prune(world, make_repository(shelf, PREFIX), strict).backups_to_delete == ()
 
 
 def test_the_list_judges_the_stream_of_the_cluster_that_is_meant() -> None:
-    listed = backup_listing.read_listing(repository(Shelf(BOTH), PREFIX))
+    listed = backup_listing.read_listing(make_repository(Shelf(BOTH), PREFIX))
     assert "with --of CLUSTER_ID" in backup_listing.format_listing_as_text(listed)
     assert [entry.name for entry in listed._replace(selected_cluster_id="eu").backups_with_all_writes.entries] == [OLD, EU]
     assert [entry.name for entry, _ in listed.filter_by_cluster("us").rows] == [US]
@@ -276,4 +276,4 @@ def test_an_old_backup_is_kept_while_a_restore_needs_it(
     monkeypatch.setattr(prune.records, "read_record", lambda *_: (record, ""))
     strict = settings._replace(backup=settings.backup._replace(keep_count=1, keep_days=0))
     world: Any = SimpleNamespace(store=None)
-    assert prune.plan_prune(world, repository(Shelf(BOTH[:2]), PREFIX), strict).backups_to_delete == deleted
+    assert prune.plan_prune(world, make_repository(Shelf(BOTH[:2]), PREFIX), strict).backups_to_delete == deleted

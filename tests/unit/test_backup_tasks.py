@@ -9,10 +9,10 @@ from typing import Any
 
 import pytest
 
-from tests.lab.stream import BACKUPS
+from tests.lab.stream import BACKUPS_PREFIX
 from tests.lab.zk_data import write_epochs, write_snapshot
 from tests.unit import jute
-from tests.unit.backups import quorum
+from tests.unit.backups import make_quorum
 from tests.unit.stand_ins import ControlStore, TimedBucket
 from zkboot.backup import age_file
 from zkboot.backup.manifest import TARBALL_SUFFIX, VERIFIED_SUFFIX
@@ -37,10 +37,10 @@ class Member:
     def __init__(self, root: Path) -> None:
         folders = {f"{name}_dir": f"{root}/{name}" for name in ("conf", "data", "state", "run")}
         node = Node(data_log_dir=f"{root}/data", volume="", **folders)
-        self.settings = Settings("test", Aws("b"), node, backup=Backup(prefix=BACKUPS, bucket="b"))
+        self.settings = Settings("test", Aws("b"), node, backup=Backup(prefix=BACKUPS_PREFIX, bucket="b"))
         self.folder = root / "data/version-2"
-        self.bucket, self.copy, self.control = TimedBucket(jute.BEGAN), TimedBucket(jute.BEGAN), ControlStore()
-        self.quorum: Quorum | None = quorum(leader=3)
+        self.bucket, self.copy, self.control = TimedBucket(jute.START_TIME), TimedBucket(jute.START_TIME), ControlStore()
+        self.quorum: Quorum | None = make_quorum(leader=3)
         self.running, self.stops, self.waited, self.writes = True, 0, 0.0, 0
         self.said: list[str] = []
         self.pulses: dict[str, ProbeResult] = {}  # by address
@@ -170,7 +170,7 @@ def test_the_timer_deletes_an_archive_once_a_newer_backup_is_verified(member: Me
     archives = Quarantine(node.data_dir, node.log_dir, node.conf_dir)
     write_snapshot(Path(archives.create_empty_entry_folders("1-old")[0]), E1)
     archives.mark_entry_complete(QuarantineEntry("1-old", OWN, 1, E1))
-    os.utime(tmp_path / "archive/1-old/archive.json", (jute.BEGAN, jute.BEGAN))
+    os.utime(tmp_path / "archive/1-old/archive.json", (jute.START_TIME, jute.START_TIME))
     member.run(tasks.run_scheduled_backup)
     assert os.listdir(tmp_path / "archive") == ["1-old"], "there was no backup when that run began"
     member.run(tasks.run_scheduled_backup)
@@ -257,4 +257,4 @@ def test_data_of_an_earlier_generation_is_backed_up_only_if_there_is_no_quorum()
     record: Any = SimpleNamespace(cluster_id="c", generation=2)
     disks = ClusterIdentity("c", 1), ClusterIdentity("c", 2), ClusterIdentity("c", 3), ClusterIdentity("other", 2)
     assert [data_belongs_to_cluster(identity, record, None) for identity in disks] == [True, True, False, False]
-    assert [data_belongs_to_cluster(identity, record, quorum(leader=3)) for identity in disks] == [False, True, False, False]
+    assert [data_belongs_to_cluster(identity, record, make_quorum(leader=3)) for identity in disks] == [False, True, False, False]

@@ -2,7 +2,17 @@
 
 import json
 
-from tests.lab.situation import DATA, FIGURES, IDENTITY, INSTANCES, MEMBERS, REASON, RECORD, SERVING, TURN
+from tests.lab.sample_cycle import (
+    CYCLE_RESULT,
+    DATA,
+    IDENTITY,
+    INSTANCES,
+    MEMBERS,
+    REASON,
+    RECORD,
+    SERVER_STATS,
+    SERVING_OBSERVATION,
+)
 from zkboot.cli import node_status_output
 from zkboot.cli.node_status import Status, UpcomingTasks
 from zkboot.loop.cycle import CycleResult
@@ -10,7 +20,7 @@ from zkboot.model import Action, Decision, Disk, DiskState, GenerationOrigin, Gr
 
 
 def test_status_shows_the_ensemble_its_members_and_this_node() -> None:
-    told = Status(TURN, FIGURES | {3: FIGURES[3]._replace(refused=0)}, next=UpcomingTasks(80_000.0, None, 0.0))
+    told = Status(CYCLE_RESULT, SERVER_STATS | {3: SERVER_STATS[3]._replace(refused=0)}, next=UpcomingTasks(80_000.0, None, 0.0))
     assert node_status_output.format_status_text(told).splitlines() == [
         "cluster demo (c1): generation 2, created; record revision 17",
         "quorum: server 1 leads, 2 of 3 voters serve; 0 more may fail; configuration 0x200000010",
@@ -32,28 +42,32 @@ def test_status_says_that_clients_have_reached_a_limit() -> None:
         "server 3 has refused 17 connections since it started: one client address had as many as"
         " zookeeper.max_client_cnxns allows; `zkboot logs --since 1d --instance i-3` names the address"
     )
-    assert said in node_status_output.format_status_text(Status(TURN, FIGURES)).splitlines()
-    assert "refused" not in node_status_output.format_status_text(Status(TURN))
-    assert json.loads(node_status_output.format_status_json(Status(TURN, FIGURES)))["refused_connections"] == {"3": 17}
+    assert said in node_status_output.format_status_text(Status(CYCLE_RESULT, SERVER_STATS)).splitlines()
+    assert "refused" not in node_status_output.format_status_text(Status(CYCLE_RESULT))
+    assert json.loads(node_status_output.format_status_json(Status(CYCLE_RESULT, SERVER_STATS)))["refused_connections"] == {
+        "3": 17
+    }
 
 
 def test_status_warns_if_one_zone_has_the_majority() -> None:
     record = RECORD._replace(members=MEMBERS | {3: MEMBERS[3]._replace(zone="eu-west-1a")})
     group = Group(4, INSTANCES | {"i-3": INSTANCES["i-3"]._replace(zone="eu-west-1a")}, True, 1000.0, zone_count=3)
-    crowded = TURN._replace(observation=SERVING._replace(record=record, group=group))
+    crowded = CYCLE_RESULT._replace(observation=SERVING_OBSERVATION._replace(record=record, group=group))
     assert "WARNING: most voters are in eu-west-1a, so the ensemble stops" in node_status_output.format_status_text(
         Status(crowded)
     )
 
 
 def test_status_says_what_a_new_generation_may_lack() -> None:
-    turn = TURN._replace(observation=SERVING._replace(record=RECORD._replace(origin=GenerationOrigin(0.0, 0x2A))))
+    turn = CYCLE_RESULT._replace(
+        observation=SERVING_OBSERVATION._replace(record=RECORD._replace(origin=GenerationOrigin(0.0, 0x2A)))
+    )
     assert "writes after transaction 0x2a may be missing" in node_status_output.format_status_text(Status(turn))
 
 
 def test_status_names_a_tree_that_differs_and_a_failed_drill() -> None:
     shown = node_status_output.format_status_text(
-        Status(TURN, FIGURES | {3: FIGURES[3]._replace(mismatches=2)}, drill_failure="the drill failed")
+        Status(CYCLE_RESULT, SERVER_STATS | {3: SERVER_STATS[3]._replace(mismatches=2)}, drill_failure="the drill failed")
     )
     assert "WARNING: the tree of server 3 differed" in shown and "WARNING: the drill failed" in shown
 
@@ -63,7 +77,7 @@ def test_without_a_quorum_status_shows_what_the_members_report() -> None:
         "i-1": Report("i-1", "10.0.0.1", ReportedState.DATA, IDENTITY, 1, 17, DATA, ()),
         "i-3": Report("i-3", "10.0.0.3", ReportedState.STOPPED, None, None, 17, None, ()),
     }
-    seen = SERVING._replace(
+    seen = SERVING_OBSERVATION._replace(
         quorum=None,
         reports=reports,
         server=ServerProcess(False),
@@ -88,7 +102,7 @@ def test_without_a_quorum_status_shows_what_the_members_report() -> None:
 
 def test_unknown_facts_are_shown_as_such_and_nothing_is_made_of_them() -> None:
     lost = Unknown("no answer")
-    seen = SERVING._replace(
+    seen = SERVING_OBSERVATION._replace(
         record=lost,
         reports=lost,
         group=lost,
@@ -112,7 +126,7 @@ def test_unknown_facts_are_shown_as_such_and_nothing_is_made_of_them() -> None:
 
 
 def test_before_the_first_record() -> None:
-    seen = SERVING._replace(record=None, quorum=None, disk=Disk(DiskState.EMPTY), server=ServerProcess(False))
+    seen = SERVING_OBSERVATION._replace(record=None, quorum=None, disk=Disk(DiskState.EMPTY), server=ServerProcess(False))
     assert node_status_output.format_status_text(
         Status(CycleResult(seen, Decision(13, Action.WAIT, "waiting"), "waiting"))
     ).splitlines() == [

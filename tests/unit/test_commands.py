@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from tests.lab.situation import DATA, IDENTITY, INSTANCES, RECORD, SERVING, TURN
+from tests.lab.sample_cycle import CYCLE_RESULT, DATA, IDENTITY, INSTANCES, RECORD, SERVING_OBSERVATION
 from zkboot.errors import DamagedData, EndedBySignal, StaleState, UnknownFact
 from zkboot.host.clock import SystemClock
 from zkboot.loop.fact_gathering import ObservedState
@@ -30,7 +30,7 @@ from zkboot.operator.preconditions import CommandRefused
 from zkboot.settings.keys import Aws, Settings
 
 # One of three voters is dead, and two are alive.
-ALONE = SERVING._replace(quorum=None, record=RECORD._replace(intent=None), server=ServerProcess(True, 100.0))
+ALONE = SERVING_OBSERVATION._replace(quorum=None, record=RECORD._replace(intent=None), server=ServerProcess(True, 100.0))
 GONE = Group(3, {i: instance._replace(state="terminated") for i, instance in INSTANCES.items()}, True, 1000.0)
 
 
@@ -61,7 +61,7 @@ def test_data_that_does_not_count_is_not_reseeded_from(
 @pytest.mark.parametrize(
     ("seen", "says"),
     [
-        (SERVING._replace(record=ALONE.record), "an ensemble of generation 2 serves, led by server 1"),
+        (SERVING_OBSERVATION._replace(record=ALONE.record), "an ensemble of generation 2 serves, led by server 1"),
         (
             ALONE,
             "2 of 3 voters of generation 2 can still vote (server 1 (i-1, 10.0.0.1), server 3 (i-3, 10.0.0.3)); they may serve",
@@ -70,7 +70,7 @@ def test_data_that_does_not_count_is_not_reseeded_from(
             ALONE._replace(quorum=Unknown("no session within 15 s")),
             "it is unknown whether an ensemble of generation 2 serves (no session within 15 s)",
         ),
-        (ALONE._replace(group=GONE, server=SERVING.server), "this node's own server serves, as leader"),
+        (ALONE._replace(group=GONE, server=SERVING_OBSERVATION.server), "this node's own server serves, as leader"),
         (
             ALONE._replace(group=Unknown("ec2: throttled")),
             "it is unknown whether an ensemble of generation 2 serves (ec2: throttled)",
@@ -91,14 +91,14 @@ def test_what_is_given_up_is_said_in_zxids() -> None:
     told = {}
     for who, report in reports.items():
         seen = ALONE._replace(reports=reports | {who: report._replace(holds=ReportedState.DATA)})
-        turn, intent = TURN._replace(observation=seen), Intent("reseed", who, "", 0.0)
+        turn, intent = CYCLE_RESULT._replace(observation=seen), Intent("reseed", who, "", 0.0)
         told[who] = forced_recovery.describe_data_loss(None, turn, intent)  # type: ignore[arg-type]
     assert told["i-3"] == "continuing from the data of i-3, up to transaction 0x300000042: no living member has newer data"
     assert told["i-1"] == (
         "continuing from the data of i-1, up to transaction 0x300000040: newer data of i-3 (0x300000042) leaves the ensemble; "
         "it stays in their archives for at least a week"
     )
-    turn = TURN._replace(observation=ALONE._replace(reports=reports))
+    turn = CYCLE_RESULT._replace(observation=ALONE._replace(reports=reports))
     without_view = forced_recovery.describe_data_loss(None, turn, Intent("reseed", "i-1", "", 0.0))  # type: ignore[arg-type]
     assert "i-3 (0x300000042) leaves the ensemble" in without_view, (
         "all members have stopped by then: what is not known ends nothing"
@@ -113,7 +113,7 @@ def test_a_restore_whose_backup_is_gone_by_the_time_all_have_stopped_is_withdraw
 
     record = RECORD._replace(intent=Intent("restore", "i-1", "b/20261122T104700Z", 0.0))
     stopped, written = ALONE._replace(record=record, reports={}), list[ClusterRecord]()
-    monkeypatch.setattr(forced_recovery, "wait_for_members_to_stop", lambda *_: TURN._replace(observation=stopped))
+    monkeypatch.setattr(forced_recovery, "wait_for_members_to_stop", lambda *_: CYCLE_RESULT._replace(observation=stopped))
     monkeypatch.setattr(forced_recovery, "observe_cluster", lambda *_: ObservedState(stopped, "etag"))
     monkeypatch.setattr("zkboot.record.store.replace_record", lambda store, cluster, new, etag: written.append(new))
     disk, backups = SimpleNamespace(load=dict), SimpleNamespace(backup=gone)
@@ -126,7 +126,7 @@ def test_a_restore_whose_backup_is_gone_by_the_time_all_have_stopped_is_withdraw
 
 
 def test_another_command_that_stands_is_named_with_what_withdraws_it() -> None:
-    told = refused(SERVING._replace(record=RECORD._replace(intent=Intent("restore", "i-9", "backup-1", 0.0))))
+    told = refused(SERVING_OBSERVATION._replace(record=RECORD._replace(intent=Intent("restore", "i-9", "backup-1", 0.0))))
     assert "`restore` of backup-1 from i-9 is already in progress" in told
     assert "`zkboot restore --abort` on any node" in told
 
@@ -169,9 +169,9 @@ def test_a_command_whose_first_write_got_no_answer_may_have_stopped_members(monk
 
 def test_members_that_do_not_stop_are_named_while_they_serve() -> None:
     record = RECORD._replace(intent=Intent("reseed", "i-1", "", 0.0))
-    serving = TURN._replace(observation=SERVING._replace(record=record))
+    serving = CYCLE_RESULT._replace(observation=SERVING_OBSERVATION._replace(record=record))
     assert member_stop.find_members_not_yet_stopped(serving, record) == ["i-1", "i-3", "i-4"]
-    unknown = TURN._replace(observation=ALONE._replace(record=record, group=Unknown("ec2: throttled")))
+    unknown = CYCLE_RESULT._replace(observation=ALONE._replace(record=record, group=Unknown("ec2: throttled")))
     assert member_stop.find_members_not_yet_stopped(unknown, record) == Unknown("ec2: throttled")
 
 
@@ -192,11 +192,11 @@ def test_what_has_begun_meanwhile_is_not_canceled(monkeypatch: pytest.MonkeyPatc
 
 
 def test_without_a_record_the_next_step_is_named() -> None:
-    assert "`zkboot plan` says" in refused(SERVING._replace(record=None))
+    assert "`zkboot plan` says" in refused(SERVING_OBSERVATION._replace(record=None))
 
 
 def test_a_record_that_cannot_be_read_is_unknown_and_may_be_tried_again() -> None:
-    seen = SERVING._replace(record=Unknown("s3:GetObject: throttled"))
+    seen = SERVING_OBSERVATION._replace(record=Unknown("s3:GetObject: throttled"))
     with pytest.raises(
         UnknownFact, match="nothing was done, because the cluster's record could not be read: s3:GetObject: throttled"
     ):

@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from tests.lab.situation import IDENTITY
+from tests.lab.sample_cycle import IDENTITY
 from zkboot.loop.fact_gathering import mark_damaged_if_files_deleted
 from zkboot.loop.node_state import NodeState
 from zkboot.model import Disk, DiskData, DiskState, Mode

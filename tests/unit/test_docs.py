@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from docs.generate import PAGES
-from tests.lab.manual import FENCED
+from tests.lab.manual import FENCED_BLOCK_PATTERN
 
 CHECKOUT = Path(__file__).parents[2]
 TEXTS = sorted((*CHECKOUT.glob("*.md"), *(CHECKOUT / "docs").glob("*.md"), *CHECKOUT.glob("*/README.md")))
@@ -49,8 +49,8 @@ def test_each_link_leads_to_a_file_and_a_heading(page: Path) -> None:
 def test_each_code_block_is_fenced_and_names_its_language(page: Path) -> None:
     """The tests that run the manual's commands would not see any other block."""
     text = page.read_text(encoding="utf-8")
-    assert [code for _, language, code in FENCED.findall(text) if not language] == []
-    assert re.findall(r"\n\n {4,}\S.*", FENCED.sub("a block", text)) == []
+    assert [code for _, language, code in FENCED_BLOCK_PATTERN.findall(text) if not language] == []
+    assert re.findall(r"\n\n {4,}\S.*", FENCED_BLOCK_PATTERN.sub("a block", text)) == []
 
 
 def test_the_readme_names_every_page() -> None:
@@ -70,5 +70,5 @@ def test_each_page_that_the_product_names_exists() -> None:
 
 def headings(page: Path) -> set[str]:
     """Return the headings of a page as GitHub names them in links."""
-    found = re.findall(r"^#+ (.*)$", FENCED.sub("", page.read_text(encoding="utf-8")), re.MULTILINE)
+    found = re.findall(r"^#+ (.*)$", FENCED_BLOCK_PATTERN.sub("", page.read_text(encoding="utf-8")), re.MULTILINE)
     return {re.sub(r"[^\w\- ]", "", text.lower()).replace(" ", "-") for text in found}

@@ -1,6 +1,6 @@
 """The reports that may be deleted. A report must stay if it could be needed after the quorum is lost."""
 
-from tests.lab.situation import CONFIGURATION, DATA, IDENTITY, RECORD, SERVING
+from tests.lab.sample_cycle import CONFIGURATION, DATA, IDENTITY, RECORD, SERVING_OBSERVATION
 from zkboot.model import ClusterIdentity, Configuration, Report, ReportedState
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.reports import report_is_obsolete
@@ -11,7 +11,7 @@ GONE = Report("i-0", "10.0.0.9", ReportedState.DATA, IDENTITY, 9, 17, DATA, ())
 
 
 def said_of(report: Report) -> bool:
-    return report_is_obsolete(report, ClusterView(SERVING))
+    return report_is_obsolete(report, ClusterView(SERVING_OBSERVATION))
 
 
 def test_of_no_later_configuration_than_the_own() -> None:
@@ -34,14 +34,18 @@ def test_not_of_a_later_configuration_than_the_own() -> None:
 
 def test_not_who_holds_a_place_that_the_record_names_nobody_for() -> None:
     members = {i: claim for i, claim in RECORD.members.items() if i != 3}
-    words = ClusterView(SERVING._replace(record=RECORD._replace(members=members)))
+    words = ClusterView(SERVING_OBSERVATION._replace(record=RECORD._replace(members=members)))
     assert not report_is_obsolete(GONE._replace(address="10.0.0.3", server_id=3), words)
     assert report_is_obsolete(GONE._replace(address="10.0.0.3", server_id=2), words)
 
 
 def test_nothing_where_the_own_disk_tells_less() -> None:
-    assert not report_is_obsolete(GONE, ClusterView(SERVING._replace(disk=SERVING.disk._replace(promised=True))))
-    assert not report_is_obsolete(GONE, ClusterView(SERVING._replace(disk=SERVING.disk._replace(data=None))))
+    assert not report_is_obsolete(
+        GONE, ClusterView(SERVING_OBSERVATION._replace(disk=SERVING_OBSERVATION.disk._replace(promised=True)))
+    )
+    assert not report_is_obsolete(
+        GONE, ClusterView(SERVING_OBSERVATION._replace(disk=SERVING_OBSERVATION.disk._replace(data=None)))
+    )
 
 
 def test_a_last_report_that_was_copied_back_into_the_bucket_proves_nothing() -> None:

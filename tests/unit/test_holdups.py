@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from tests.lab.situation import RECORD, SCOPE, SERVING
+from tests.lab.sample_cycle import RECORD, SCOPE, SERVING_OBSERVATION
 from zkboot.cli import command_support, remote_status_output
 from zkboot.cli.command_hints import HintRewriter
 from zkboot.errors import SettingsError, UnknownFact
@@ -104,7 +104,7 @@ def not_following(seconds: float, **changes: Any) -> Observation:
         "server": ServerProcess(True, seconds, Mode.NONE),
         "condition_ages": {CONDITION_SERVER_NOT_SERVING: ConditionAge(seconds, 0.0)},
     }
-    return SERVING._replace(quorum=SERVING.quorum._replace(leader=3), **waited, **changes)
+    return SERVING_OBSERVATION._replace(quorum=SERVING_OBSERVATION.quorum._replace(leader=3), **waited, **changes)
 
 
 def causes(probes: JoinDiagnostics, *turns: Observation) -> list[str]:
@@ -139,7 +139,9 @@ def test_settings_that_do_not_fit_the_node_reach_the_metrics(tmp_path: Path, mon
     """The first turn ends before it has noted the instance's id, which the metrics need."""
     settings, sent = Settings("demo", Aws("bucket", log_group="logs"), node=Node(state_dir=str(tmp_path))), []
     disk = SimpleNamespace(load=dict, save=lambda state: node_state_file.write_node_state(settings.node, state))
-    world = SimpleNamespace(disk=disk, clock=SimpleNamespace(boot_id=str), metadata=SimpleNamespace(me=lambda: SERVING.me))
+    world = SimpleNamespace(
+        disk=disk, clock=SimpleNamespace(boot_id=str), metadata=SimpleNamespace(me=lambda: SERVING_OBSERVATION.me)
+    )
     monkeypatch.setattr(command_support, "load_command_settings", lambda options: settings)
     monkeypatch.setattr(command_support, "build_world", lambda settings: world)
     monkeypatch.setattr(metrics_collector, "collect_metrics", lambda *_: ())
@@ -158,9 +160,12 @@ def test_settings_that_do_not_fit_the_node_reach_the_metrics(tmp_path: Path, mon
 @pytest.mark.parametrize(
     ("latest", "result"),
     [
-        (CycleResult(SERVING._replace(record=None), Decision(13, Action.WAIT, ""), "waiting: why"), " and created nothing"),
-        (CycleResult(SERVING._replace(record=Unknown("denied")), Decision(11, Action.WAIT, ""), "waiting: why"), ""),
-        (CycleResult(SERVING, Decision(7, Action.WAIT, ""), "waiting: why"), ""),
+        (
+            CycleResult(SERVING_OBSERVATION._replace(record=None), Decision(13, Action.WAIT, ""), "waiting: why"),
+            " and created nothing",
+        ),
+        (CycleResult(SERVING_OBSERVATION._replace(record=Unknown("denied")), Decision(11, Action.WAIT, ""), "waiting: why"), ""),
+        (CycleResult(SERVING_OBSERVATION, Decision(7, Action.WAIT, ""), "waiting: why"), ""),
         (result_from_error(UnknownFact("why")), ""),
     ],
 )

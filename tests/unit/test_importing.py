@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab.zk_data import LOG_HEADER, record, write_log, write_snapshot
+from tests.lab.zk_data import LOG_HEADER, pack_log_entry, write_log, write_snapshot
 from zkboot import files
 from zkboot.errors import DamagedData, NotEnoughDiskSpace, UsageError, ZkbootError
 from zkboot.migrate import import_files, snapshot_conversion
@@ -116,7 +116,7 @@ def test_exhibitors_logs_get_their_names_back(data: Path, tmp_path: Path) -> Non
     stored = tmp_path / "stored"
     stored.mkdir()
     (stored / "exhibitor-host_a-71234-0").write_bytes(gzip.compress(content(data, "log.4")))
-    (stored / "exhibitor-host_a-71234-1").write_bytes(LOG_HEADER + record(9) + bytes(100))
+    (stored / "exhibitor-host_a-71234-1").write_bytes(LOG_HEADER + pack_log_entry(9) + bytes(100))
     (stored / "exhibitor-host_a-71234-2").write_bytes(LOG_HEADER + bytes(100))
     (stored / "snapshot.5").write_bytes(content(data, "snapshot.5"))
     assert find(stored) == (import_files.ImportFolders(str(stored), str(tmp_path / "unpacked")), ["log.4", "log.9"])
@@ -169,7 +169,7 @@ def test_damage_in_an_archive_is_named_by_the_archive(data: Path, tmp_path: Path
 
 def test_an_archive_that_is_larger_than_the_disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(files, "free_bytes", lambda folder: import_files.DISK_HEADROOM_BYTES + 100_000)
-    packed = gzip.compress(LOG_HEADER + record(1) + bytes(10_000_000))
+    packed = gzip.compress(LOG_HEADER + pack_log_entry(1) + bytes(10_000_000))
     (tmp_path / "log.1.gz").write_bytes(packed)
     for path in (archive(tmp_path, ("log.1", bytes(200_000))), tmp_path / "log.1.gz"):
         with pytest.raises(NotEnoughDiskSpace, match=r"needs more room than .*node.state_dir"):

@@ -12,7 +12,7 @@ from tests.lab import interrupts
 
 @pytest.fixture(autouse=True)
 def caught() -> Iterator[None]:
-    handlers, hook = {number: signal.getsignal(number) for number in interrupts.ENDINGS}, sys.unraisablehook
+    handlers, hook = {number: signal.getsignal(number) for number in interrupts.TERMINATION_SIGNALS}, sys.unraisablehook
     interrupts.catch()
     yield
     sys.unraisablehook = hook

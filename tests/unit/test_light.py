@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from tests.lab.situation import CONFIGURATION, SERVING
+from tests.lab.sample_cycle import CONFIGURATION, SERVING_OBSERVATION
 from zkboot.loop import quick_check
 from zkboot.loop.cycle import enable_quick_checks
 from zkboot.loop.node_state import NodeState
@@ -101,7 +101,7 @@ def test_anything_else_leads_to_the_full_turn(facts: quick_check.QuickCheckFacts
 
 
 def test_a_full_turn_leaves_what_a_light_one_asks_for() -> None:
-    seen = SERVING._replace(server=ServerProcess(True, 100.0, Mode.LEADER))
+    seen = SERVING_OBSERVATION._replace(server=ServerProcess(True, 100.0, Mode.LEADER))
     notes = NodeState(World(*[SimpleNamespace(load=dict, boot_id=lambda: "b1", monotonic=lambda: 1000.0)] * 7))
     enable_quick_checks(notes, ClusterView(seen))
     enable_quick_checks(notes, ClusterView(seen))
@@ -118,14 +118,14 @@ def test_a_version_counts_once_a_turn_that_read_the_record_after_it_was_met_foun
     """The first turn may have read the record before an operator's command was written, and the configuration after it."""
     notes = NodeState(World(*[SimpleNamespace(load=dict, boot_id=lambda: "b1", monotonic=lambda: 1000.0)] * 7))
     facts = FOLLOWER._replace(configuration=CONFIGURATION)
-    before = SERVING.quorum._replace(configuration=CONFIGURATION._replace(version=CONFIGURATION.version - 1))
+    before = SERVING_OBSERVATION.quorum._replace(configuration=CONFIGURATION._replace(version=CONFIGURATION.version - 1))
     for quorum, why in (
         (before, "the configuration has changed since the last full turn"),
         (before, "the configuration has changed since the last full turn"),
-        (SERVING.quorum, "the configuration has changed since the last full turn"),
-        (SERVING.quorum, ""),
+        (SERVING_OBSERVATION.quorum, "the configuration has changed since the last full turn"),
+        (SERVING_OBSERVATION.quorum, ""),
     ):
-        enable_quick_checks(notes, ClusterView(SERVING._replace(quorum=quorum)))
+        enable_quick_checks(notes, ClusterView(SERVING_OBSERVATION._replace(quorum=quorum)))
         assert (
             quick_check.why_full_check_needed(
                 facts._replace(node_state=facts.node_state | {"version": notes.fields.get("version")})

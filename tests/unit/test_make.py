@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab.programs import PACKER, ROOT, need, run
+from tests.lab.programs import PACKER, ROOT, require_program, run_program
 
 MAKEFILE = (ROOT / "Makefile").read_text()
 # Each target with each switch that `make help` names for it.
@@ -26,7 +26,7 @@ BSD = ("basename", "cat", "cksum", "cp", "cut", "dirname", "head", "mkdir", "mv"
 
 def planned(*arguments: str) -> "subprocess.CompletedProcess[str]":
     """Let make print what it would run. It runs nothing."""
-    return run("make", "--dry-run", *arguments, cwd=ROOT, env={"PATH": os.environ["PATH"]})
+    return run_program("make", "--dry-run", *arguments, cwd=ROOT, env={"PATH": os.environ["PATH"]})
 
 
 def program(file: Path, script: str) -> None:
@@ -64,10 +64,10 @@ def mac(tmp_path: Path) -> dict[str, str]:
     for tool in BSD:
         program(
             tmp_path / "bin" / tool,
-            f'case " $*" in *" --"[a-z]*) echo "{tool}: illegal option" >&2; exit 64;; esac\nexec {need(tool)} "$@"',
+            f'case " $*" in *" --"[a-z]*) echo "{tool}: illegal option" >&2; exit 64;; esac\nexec {require_program(tool)} "$@"',
         )
     for tool in ("bash", "make", "shasum"):
-        (tmp_path / "bin" / tool).symlink_to(need(tool))
+        (tmp_path / "bin" / tool).symlink_to(require_program(tool))
     return {"PATH": str(tmp_path / "bin"), "HOME": str(tmp_path)}
 
 
@@ -81,28 +81,30 @@ def test_make_ami_in_a_new_checkout_on_a_mac(mac: dict[str, str], tmp_path: Path
     program(tmp_path / "bin/python3", python)
     program(tmp_path / "bin/packer", 'echo "Packer v1.15.1"; echo "$@" >packer.told')
     (tmp_path / "image.pkrvars.hcl").write_text("session_manager = true\n")
-    done = run("make", "ami", cwd=tmp_path, env=mac | {"AWS_REGION": "eu-west-1"})
+    done = run_program("make", "ami", cwd=tmp_path, env=mac | {"AWS_REGION": "eu-west-1"})
     assert done.returncode == 0 and not re.search("not found|illegal", done.stdout), done.stdout
     assert re.match("build .* -var-file=image.pkrvars.hcl ", (tmp_path / "packer.told").read_text())
-    assert run("packer/tools", "build/tools", cwd=tmp_path, env=mac).stdout == "", "the environment is made once"
+    assert run_program("packer/tools", "build/tools", cwd=tmp_path, env=mac).stdout == "", "the environment is made once"
 
 
 def test_a_mac_knows_the_tarball_that_it_has(mac: dict[str, str], tmp_path: Path) -> None:
     (tmp_path / "zookeeper.tar.gz").write_bytes(b"jars")
     chosen = {"TARBALL": "gone.tar.gz", "SHA512": hashlib.sha512(b"jars").hexdigest(), "SIGNATURE": "none"}
-    done = run(PACKER / "fetch-tarball", tmp_path, env=mac | chosen)
+    done = run_program(PACKER / "fetch-tarball", tmp_path, env=mac | chosen)
     assert (done.returncode, done.stdout) == (0, "")
 
 
 def test_the_check_needs_nothing_of_the_lab_which_needs_linux() -> None:
-    loaded = run(sys.executable, "-c", "import sys, tests.tools.aws_check.check; print(*sys.modules)", cwd=ROOT).stdout.split()
+    loaded = run_program(
+        sys.executable, "-c", "import sys, tests.tools.aws_check.check; print(*sys.modules)", cwd=ROOT
+    ).stdout.split()
     assert "tests.tools.aws_check.check" in loaded
     assert {name for name in loaded if name.startswith("tests.lab.")} == {"tests.lab.interrupts", "tests.lab.narrator"}
 
 
 def test_a_locked_apt_is_waited_for(tmp_path: Path) -> None:
     """The real apt, in a folder of its own and without sources."""
-    need("apt-get")
+    require_program("apt-get")
     for folder in ("var/lib/apt/lists/partial", "var/cache/apt", "etc/apt/apt.conf.d", "etc/apt/sources.list.d"):
         (tmp_path / folder).mkdir(parents=True)
     (tmp_path / "apt.conf").write_text(f'Dir "{tmp_path}/";\n')
@@ -119,6 +121,6 @@ def test_the_image_is_built_without_a_class_archive(tmp_path: Path) -> None:
     program(tmp_path / "opt/zkboot/bin/python", 'echo half >"$2"; echo the server did not serve; exit 1')
     (tmp_path / "opt/zookeeper").mkdir()
     step = (PACKER / "provision/60-class-archive.sh").read_text().replace("/opt/", f"{tmp_path}/opt/")
-    done = run("bash", "-c", step, env={**os.environ, "IMAGE": str(PACKER)})
+    done = run_program("bash", "-c", step, env={**os.environ, "IMAGE": str(PACKER)})
     assert done.returncode == 0 and "did not serve\nWARNING: this image has no class archive" in done.stdout
     assert not list((tmp_path / "opt/zookeeper").iterdir())

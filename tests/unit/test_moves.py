@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
-from tests.lab.stream import BACKUPS, STREAMS, Bucket, node_backups, repository
-from tests.unit.backups import manifest_of
-from tests.unit.streams import BEGAN, NOTHING
+from tests.lab.stream import BACKUPS_PREFIX, STREAMS_PREFIX, MemoryBucket, make_node_backups, make_repository
+from tests.unit.backups import make_manifest
+from tests.unit.streams import EMPTY_MANIFEST_FIELDS, START_TIME
 from zkboot.actions import seeding
 from zkboot.actions.seeding import MAX_UNSEEN_GENERATIONS
 from zkboot.aws import backup_locations
@@ -92,26 +92,26 @@ THREE = voters(1, 1, 2, 3)
     ],
 )
 def test_only_a_majority_of_each_possible_configuration_proves_an_end(reports: list[Report], ends: list[int]) -> None:
-    bucket = Bucket()
+    bucket = MemoryBucket()
     for report in reports:
-        shutdown_reports.write_shutdown_report(repository(bucket), report)
-    assert shutdown_reports.find_lossless_end_zxids(repository(bucket), OWN) == [END + zxid for zxid in ends]
+        shutdown_reports.write_shutdown_report(make_repository(bucket), report)
+    assert shutdown_reports.find_lossless_end_zxids(make_repository(bucket), OWN) == [END + zxid for zxid in ends]
 
 
 @pytest.mark.parametrize(
     "key",
     [
-        segments.build_segment_key(STREAMS, ClusterIdentity("c", 3), 1, 2, 1),
-        lineage_markers.build_marker_key(STREAMS, "c", lineage_markers.LineageMarker(3, END, 2)),
+        segments.build_segment_key(STREAMS_PREFIX, ClusterIdentity("c", 3), 1, 2, 1),
+        lineage_markers.build_marker_key(STREAMS_PREFIX, "c", lineage_markers.LineageMarker(3, END, 2)),
     ],
 )
 def test_a_later_generation_ends_the_proof(key: str) -> None:
-    bucket = Bucket()
-    shutdown_reports.write_shutdown_report(repository(bucket), last(1, 7, voters(1, 1)))
-    bucket.put(lineage_markers.build_marker_key(STREAMS, "c", lineage_markers.LineageMarker(2, 1, 1)), b"")
-    assert shutdown_reports.find_lossless_end_zxids(repository(bucket), OWN) == [END + 7]
+    bucket = MemoryBucket()
+    shutdown_reports.write_shutdown_report(make_repository(bucket), last(1, 7, voters(1, 1)))
+    bucket.put(lineage_markers.build_marker_key(STREAMS_PREFIX, "c", lineage_markers.LineageMarker(2, 1, 1)), b"")
+    assert shutdown_reports.find_lossless_end_zxids(make_repository(bucket), OWN) == [END + 7]
     bucket.put(key, b"")
-    assert shutdown_reports.find_lossless_end_zxids(repository(bucket), OWN) == []
+    assert shutdown_reports.find_lossless_end_zxids(make_repository(bucket), OWN) == []
 
 
 class Away:
@@ -126,9 +126,11 @@ class Site:
 
     def __init__(self, own: str, copies: Any, folder: Path) -> None:
         node = Node(state_dir=f"{folder}/{own}", data_dir=f"{folder}/data", data_log_dir=f"{folder}/data")
-        self.own, self.first = own, Bucket()
-        self.settings = Settings("test", Aws("b"), node=node, backup=Backup(prefix=BACKUPS, bucket="b", copy_bucket="copies"))
-        self.backups = node_backups(self.first, self.settings, copies)
+        self.own, self.first = own, MemoryBucket()
+        self.settings = Settings(
+            "test", Aws("b"), node=node, backup=Backup(prefix=BACKUPS_PREFIX, bucket="b", copy_bucket="copies")
+        )
+        self.backups = make_node_backups(self.first, self.settings, copies)
         self.buckets = BackupBuckets.from_settings(self.settings, self.first, copies)
         store = SimpleNamespace(get=lambda key: None, secret=lambda name: None)
         self.world: Any = SimpleNamespace(store=store, backups=self.backups)
@@ -140,7 +142,7 @@ class Site:
 
     def restores(self, name: str, began: float) -> None:
         """Its seed has restored that backup from the copies."""
-        self.record.source, self.record.origin = f"s3://copies/{BACKUPS}{name}", GenerationOrigin(began, 0x10, parent=0)
+        self.record.source, self.record.origin = f"s3://copies/{BACKUPS_PREFIX}{name}", GenerationOrigin(began, 0x10, parent=0)
 
     def restored(self, name: str, began: float, after: float = 3600.0) -> None:
         """The same, and a majority has served since."""
@@ -150,90 +152,92 @@ class Site:
 
 
 @pytest.fixture
-def copies(monkeypatch: pytest.MonkeyPatch) -> Bucket:
-    bucket = Bucket()
+def copies(monkeypatch: pytest.MonkeyPatch) -> MemoryBucket:
+    bucket = MemoryBucket()
     monkeypatch.setattr(
         backup_locations, "open_read_only_repository", lambda settings, place: BackupRepository(ReadOnlyStore(bucket), place)
     )
     return bucket
 
 
-def ran(bucket: Bucket, identity: ClusterIdentity, until: float, epoch: int = 5) -> str:
+def ran(bucket: MemoryBucket, identity: ClusterIdentity, until: float, epoch: int = 5) -> str:
     """That cluster has made a backup and sent a segment. Returns the backup's name."""
     name, zxid = backup_name_at(until), (epoch << 32) + 7
     whose = {"cluster": "test", "cluster_id": identity.cluster_id, "generation": identity.generation, "epoch": epoch}
     bucket.put(
-        f"{BACKUPS}{name}{MANIFEST_SUFFIX}",
-        serialize_manifest(manifest_of({**NOTHING, "last": zxid})._replace(name=name, **whose)),
+        f"{BACKUPS_PREFIX}{name}{MANIFEST_SUFFIX}",
+        serialize_manifest(make_manifest({**EMPTY_MANIFEST_FIELDS, "last": zxid})._replace(name=name, **whose)),
     )
-    for key in (f"{BACKUPS}{name}{TARBALL_SUFFIX}", f"{BACKUPS}{name}{VERIFIED_SUFFIX}"):
+    for key in (f"{BACKUPS_PREFIX}{name}{TARBALL_SUFFIX}", f"{BACKUPS_PREFIX}{name}{VERIFIED_SUFFIX}"):
         bucket.put(key, b"")
-    bucket.put(key := segments.build_segment_key(STREAMS, identity, zxid, zxid, 1), segments.encode_segment(()))
+    bucket.put(key := segments.build_segment_key(STREAMS_PREFIX, identity, zxid, zxid, 1), segments.encode_segment(()))
     bucket.written[key] = until
     return name
 
 
-def marked(bucket: Bucket) -> set[str]:
+def marked(bucket: MemoryBucket) -> set[str]:
     return {
-        key.removeprefix(BACKUPS).removesuffix(moved_marker.MOVED_SUFFIX)
+        key.removeprefix(BACKUPS_PREFIX).removesuffix(moved_marker.MOVED_SUFFIX)
         for key in bucket.objects
         if key.endswith(moved_marker.MOVED_SUFFIX)
     }
 
 
-def test_rehearsals_a_move_a_move_back_and_another_rehearsal(copies: Bucket, tmp_path: Path) -> None:
+def test_rehearsals_a_move_a_move_back_and_another_rehearsal(copies: MemoryBucket, tmp_path: Path) -> None:
     home, there = Site("c", copies, tmp_path), Site("new", copies, tmp_path)
-    name = ran(copies, OWN, BEGAN)
+    name = ran(copies, OWN, START_TIME)
     with pytest.raises(UnknownFact, match="silent for less than 72 s"):
-        there.restored(name, BEGAN + 1, after=60)
+        there.restored(name, START_TIME + 1, after=60)
     for hour in (1, 2):
-        ran(copies, OWN, BEGAN + hour * 3600 + 5)
-        there.restored(name, BEGAN + hour * 3600)
+        ran(copies, OWN, START_TIME + hour * 3600 + 5)
+        there.restored(name, START_TIME + hour * 3600)
         assert not home.warning and "is a rehearsal with the data of cluster c" in there.warning
     for _ in range(2):
-        there.restored(name, BEGAN + 9000)
+        there.restored(name, START_TIME + 9000)
         assert "was restored in cluster new" in home.warning and not there.warning
-    name = ran(copies, ClusterIdentity("new", 3), BEGAN + 19_000)
+    name = ran(copies, ClusterIdentity("new", 3), START_TIME + 19_000)
     for _ in range(2):
-        home.restored(name, BEGAN + 20_000)
+        home.restored(name, START_TIME + 20_000)
         assert "was restored in cluster c" in there.warning and not home.warning
-    there.restored(ran(copies, OWN, BEGAN + 30_005), BEGAN + 30_000)
+    there.restored(ran(copies, OWN, START_TIME + 30_005), START_TIME + 30_000)
     assert not home.warning and "is a rehearsal" in there.warning
 
 
 @pytest.mark.parametrize("has_served", [True, False])
-def test_a_rehearsal_in_the_former_region_does_not_mark_production(copies: Bucket, tmp_path: Path, has_served: bool) -> None:
+def test_a_rehearsal_in_the_former_region_does_not_mark_production(
+    copies: MemoryBucket, tmp_path: Path, has_served: bool
+) -> None:
     former, production = Site("c", copies, tmp_path), Site("new", copies, tmp_path)
-    production.restored(ran(copies, OWN, BEGAN), BEGAN + 600)
+    production.restored(ran(copies, OWN, START_TIME), START_TIME + 600)
     former.record.created = (1,) * has_served
-    former.restored(ran(copies, ClusterIdentity("new", 3), BEGAN + 20_005), BEGAN + 20_000)
+    former.restored(ran(copies, ClusterIdentity("new", 3), START_TIME + 20_005), START_TIME + 20_000)
     assert not production.warning and "is a rehearsal with the data of cluster new" in former.warning
 
 
-def test_a_rehearsal_leaves_the_mark_of_its_source_alone(copies: Bucket, tmp_path: Path) -> None:
-    moved_marker.write_marker(repository(copies), "c", MovedMarker("third", 0x10))
-    Site("new", copies, tmp_path).restored(ran(copies, OWN, BEGAN + 5), BEGAN)
-    assert marked(copies) == {"c", "new"} and moved_marker.read_marker(repository(copies), "c") == MovedMarker("third", 0x10)
+def test_a_rehearsal_leaves_the_mark_of_its_source_alone(copies: MemoryBucket, tmp_path: Path) -> None:
+    moved_marker.write_marker(make_repository(copies), "c", MovedMarker("third", 0x10))
+    Site("new", copies, tmp_path).restored(ran(copies, OWN, START_TIME + 5), START_TIME)
+    assert marked(copies) == {"c", "new"} and moved_marker.read_marker(make_repository(copies), "c") == MovedMarker("third", 0x10)
 
 
-def switch_stream_off(bucket: Bucket, keep_until: float = 0.0) -> None:
-    bucket.delete_all([key for key, written in bucket.written.items() if key.startswith(STREAMS) and written > keep_until])
+def switch_stream_off(bucket: MemoryBucket, keep_until: float = 0.0) -> None:
+    bucket.delete_all([key for key, written in bucket.written.items() if key.startswith(STREAMS_PREFIX) and written > keep_until])
 
 
 @pytest.mark.parametrize("case", ["stream off", "stream switched off", "backup since the restore", "listing denied"])
-def test_a_source_that_may_run_is_not_marked(copies: Bucket, tmp_path: Path, case: str) -> None:
+def test_a_source_that_may_run_is_not_marked(copies: MemoryBucket, tmp_path: Path, case: str) -> None:
     there = Site("new", copies, tmp_path)
-    name = ran(copies, OWN, BEGAN)
+    name = ran(copies, OWN, START_TIME)
     if case == "stream off":
         switch_stream_off(copies)
     elif case == "listing denied":
         listing = copies.list
-        copies.list = lambda prefix, after="": deny() if prefix.startswith(STREAMS) else listing(prefix, after)  # type: ignore[method-assign]
+        copies.list = lambda prefix, after="": deny() if prefix.startswith(STREAMS_PREFIX) else listing(prefix, after)  # type: ignore[method-assign]
     else:
-        ran(copies, OWN, BEGAN + (86_400 if case == "stream switched off" else 200), epoch=6)
-        switch_stream_off(copies, keep_until=BEGAN)
+        ran(copies, OWN, START_TIME + (86_400 if case == "stream switched off" else 200), epoch=6)
+        switch_stream_off(copies, keep_until=START_TIME)
     with pytest.raises(UnknownFact):
-        there.restored(name, BEGAN + (90_000 if case == "stream switched off" else 100))
+        there.restored(name, START_TIME + (90_000 if case == "stream switched off" else 100))
     assert marked(copies) == marked(there.first) == set()
 
 
@@ -241,42 +245,42 @@ def deny() -> Any:
     raise AccessDenied("s3:ListBucket: AccessDenied")
 
 
-def test_the_last_backup_of_a_shutdown_is_no_sign_of_life(copies: Bucket, tmp_path: Path) -> None:
-    ran(copies, OWN, BEGAN)
-    name = ran(copies, OWN, BEGAN + 90, epoch=6)
-    switch_stream_off(copies, keep_until=BEGAN)
-    Site("new", copies, tmp_path).restored(name, BEGAN + 900)
+def test_the_last_backup_of_a_shutdown_is_no_sign_of_life(copies: MemoryBucket, tmp_path: Path) -> None:
+    ran(copies, OWN, START_TIME)
+    name = ran(copies, OWN, START_TIME + 90, epoch=6)
+    switch_stream_off(copies, keep_until=START_TIME)
+    Site("new", copies, tmp_path).restored(name, START_TIME + 900)
     assert marked(copies) == {"c"}
 
 
-@pytest.mark.parametrize(("call", "of"), [("list", STREAMS), ("list", BACKUPS), ("get", f"{BACKUPS}c.")])
-def test_a_failed_call_to_the_source_decides_nothing(copies: Bucket, tmp_path: Path, call: str, of: str) -> None:
+@pytest.mark.parametrize(("call", "of"), [("list", STREAMS_PREFIX), ("list", BACKUPS_PREFIX), ("get", f"{BACKUPS_PREFIX}c.")])
+def test_a_failed_call_to_the_source_decides_nothing(copies: MemoryBucket, tmp_path: Path, call: str, of: str) -> None:
     home, there = Site("c", copies, tmp_path), Site("new", copies, tmp_path)
-    name, answer = ran(copies, OWN, BEGAN), getattr(copies, call)
+    name, answer = ran(copies, OWN, START_TIME), getattr(copies, call)
     setattr(copies, call, lambda key, *more: Away().get() if key.startswith(of) else answer(key, *more))
     with pytest.raises(UnknownFact, match="timeout"):
-        there.restored(name, BEGAN + 100)
+        there.restored(name, START_TIME + 100)
     delattr(copies, call)
     assert not home.warning and not there.warning
 
 
-def test_newer_backups_of_the_source_make_no_cluster_a_rehearsal(copies: Bucket, tmp_path: Path) -> None:
+def test_newer_backups_of_the_source_make_no_cluster_a_rehearsal(copies: MemoryBucket, tmp_path: Path) -> None:
     """The old cluster makes a last backup when it is scaled to zero after a failover."""
-    ran(copies, ClusterIdentity("new", 3), BEGAN + 10, epoch=5 + MAX_UNSEEN_GENERATIONS * EPOCHS_PER_GENERATION)
-    ran(copies, OWN, BEGAN + 20)
+    ran(copies, ClusterIdentity("new", 3), START_TIME + 10, epoch=5 + MAX_UNSEEN_GENERATIONS * EPOCHS_PER_GENERATION)
+    ran(copies, OWN, START_TIME + 20)
     assert Site("new", copies, tmp_path).warning == ""
 
 
 def action_context(site: Site, said: list[str]) -> Any:
     site.record.state = GenerationState.RESTORING
-    return SimpleNamespace(record=site.record, world=site.world, seen=SimpleNamespace(date=BEGAN + 3600), tell=said.append)
+    return SimpleNamespace(record=site.record, world=site.world, seen=SimpleNamespace(date=START_TIME + 3600), tell=said.append)
 
 
 def test_a_generation_is_created_although_the_source_has_gone_away(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     site, said, steps = Site("new", Away(), tmp_path), list[str](), list[str]()
-    monkeypatch.setattr(backup_locations, "open_read_only_repository", lambda settings, place: repository(Away()))
+    monkeypatch.setattr(backup_locations, "open_read_only_repository", lambda settings, place: make_repository(Away()))
     monkeypatch.setattr(seeding, "update_record_with_retry", lambda context, change, name: steps.append(name))
-    site.restores(backup_name_at(BEGAN), BEGAN)
+    site.restores(backup_name_at(START_TIME), START_TIME)
     seeding.mark_generation_created(action_context(site, said))
     assert steps == ["set created"] and "is not marked as moved" in said[0]
 
@@ -304,17 +308,17 @@ def stand_in_for(site: Site, patch: pytest.MonkeyPatch) -> None:
 CONFIRM = ("--confirm", "test")
 
 
-def test_the_operators_word_marks_a_source_that_runs(copies: Bucket, tmp_path: Path, typed: Callable[..., int]) -> None:
+def test_the_operators_word_marks_a_source_that_runs(copies: MemoryBucket, tmp_path: Path, typed: Callable[..., int]) -> None:
     old, new = Site("c", copies, tmp_path), Site("new", copies, tmp_path)
-    name = ran(copies, OWN, BEGAN + 5)
-    new.restored(name, BEGAN)
+    name = ran(copies, OWN, START_TIME + 5)
+    new.restored(name, START_TIME)
     assert re.findall("`(.*?)`", new.warning) == ["zkboot restore --clients-stay-here --of c"]
     assert (typed(new, "--dry-run"), typed(new), marked(copies)) == (0, 2, {"new"})
     for flags in (("--of", "c"), ()):
         assert typed(new, *flags, *CONFIRM) == 0
         assert moved_marker.read_cached_warning(new.settings.node.state_dir) == "", "the alarm ends"
         assert "was restored in cluster new" in old.warning and "--since 0x11" in old.warning and not new.warning
-    new.restored(name, BEGAN)
+    new.restored(name, START_TIME)
     assert marked(copies) == {"c"}, "a member that is late does not undo it"
 
     assert "`zkboot restore --clients-stay-here --of new`" in old.warning and typed(old, *CONFIRM) == 0
@@ -322,7 +326,7 @@ def test_the_operators_word_marks_a_source_that_runs(copies: Bucket, tmp_path: P
 
 
 def test_the_word_wins_over_a_member_that_is_just_marking_a_rehearsal(
-    copies: Bucket, tmp_path: Path, typed: Callable[..., int], monkeypatch: pytest.MonkeyPatch
+    copies: MemoryBucket, tmp_path: Path, typed: Callable[..., int], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     new, listing = Site("new", copies, tmp_path), copies.list
 
@@ -331,18 +335,18 @@ def test_the_word_wins_over_a_member_that_is_just_marking_a_rehearsal(
         assert typed(new, *CONFIRM) == 0
         return listing(prefix, after)
 
-    name = ran(copies, OWN, BEGAN + 5)
+    name = ran(copies, OWN, START_TIME + 5)
     monkeypatch.setattr(copies, "list", list_after_the_word)
-    new.restored(name, BEGAN)
+    new.restored(name, START_TIME)
     assert marked(copies) == marked(new.first) == {"c"}
 
 
 def test_the_word_needs_another_cluster_and_every_bucket(
-    copies: Bucket, tmp_path: Path, typed: Callable[..., int], capsys: pytest.CaptureFixture[str]
+    copies: MemoryBucket, tmp_path: Path, typed: Callable[..., int], capsys: pytest.CaptureFixture[str]
 ) -> None:
     new = Site("new", copies, tmp_path)
-    ran(copies, OWN, BEGAN)
-    ran(copies, ClusterIdentity("new", 3), BEGAN + 10)
+    ran(copies, OWN, START_TIME)
+    ran(copies, ClusterIdentity("new", 3), START_TIME + 10)
     assert [typed(new, *flags, *CONFIRM) for flags in ((), ("--of", "typo"), ("--of", "new"))] == [1, 1, 1]
     assert [typed(new, *flags, *CONFIRM) for flags in (("--abort",), ("--path", "/a"), ("--to", "a"))] == [2, 2, 2]
     assert marked(copies) == marked(new.first) == set()
@@ -364,7 +368,7 @@ def test_the_word_needs_another_cluster_and_every_bucket(
     ],
 )
 def test_the_command_marks_the_source_although_no_member_has(
-    copies: Bucket,
+    copies: MemoryBucket,
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
@@ -374,11 +378,11 @@ def test_the_command_marks_the_source_although_no_member_has(
     says: str,
 ) -> None:
     """A member of zkboot 0.9.0 completes a generation without writing a mark."""
-    new, name = Site("new", copies, tmp_path), ran(copies, OWN, BEGAN)
+    new, name = Site("new", copies, tmp_path), ran(copies, OWN, START_TIME)
     if not stream:
         switch_stream_off(copies)
     chosen = choose_from(copies, new)
-    new.restores(name, BEGAN + 600)
+    new.restores(name, START_TIME + 600)
     new.world.clock = SystemClock()
     stand_in_for(new, monkeypatch)
     cluster_move.mark_inactive_cluster_after_restore(
@@ -388,36 +392,38 @@ def test_the_command_marks_the_source_although_no_member_has(
     assert marked(copies) == marks and re.search(says, said) and ("WARNING" in said) == (not marks)
 
 
-def test_a_node_keeps_what_the_copy_said_last(copies: Bucket, tmp_path: Path) -> None:
+def test_a_node_keeps_what_the_copy_said_last(copies: MemoryBucket, tmp_path: Path) -> None:
     site, cut_off = Site("c", copies, tmp_path), Site("c", Away(), tmp_path)
     assert cut_off.warning == site.warning == ""
-    moved_marker.write_marker(repository(copies), "c", MovedMarker("new\x1b", 0x10))
-    assert "in cluster new\\x1b" in site.warning and f"--since 0x11 --from s3://copies/{BACKUPS} --of c`" in cut_off.warning
-    copies.put(f"{BACKUPS}c{moved_marker.MOVED_SUFFIX}", b"[")
+    moved_marker.write_marker(make_repository(copies), "c", MovedMarker("new\x1b", 0x10))
+    assert (
+        "in cluster new\\x1b" in site.warning and f"--since 0x11 --from s3://copies/{BACKUPS_PREFIX} --of c`" in cut_off.warning
+    )
+    copies.put(f"{BACKUPS_PREFIX}c{moved_marker.MOVED_SUFFIX}", b"[")
     assert "restored elsewhere" in site.warning
-    moved_marker.write_marker(repository(copies), "new", MovedMarker("c", 0x20))
+    moved_marker.write_marker(make_repository(copies), "new", MovedMarker("c", 0x20))
     assert site.warning == cut_off.warning == ""
-    moved_marker.write_marker(repository(cut_off.first), "c", MovedMarker("other", 1, MoveReason.REHEARSAL))
+    moved_marker.write_marker(make_repository(cut_off.first), "c", MovedMarker("other", 1, MoveReason.REHEARSAL))
     assert "is a rehearsal" in cut_off.warning
 
 
-def test_the_copy_counts_for_the_next_generation_and_for_a_halt(copies: Bucket, tmp_path: Path) -> None:
+def test_the_copy_counts_for_the_next_generation_and_for_a_halt(copies: MemoryBucket, tmp_path: Path) -> None:
     backups = Site("c", copies, tmp_path).backups
-    ran(copies, OWN, BEGAN)
-    copies.put(segments.build_segment_key(STREAMS, ClusterIdentity("other", 99), 1, 2, 1), b"")
+    ran(copies, OWN, START_TIME)
+    copies.put(segments.build_segment_key(STREAMS_PREFIX, ClusterIdentity("other", 99), 1, 2, 1), b"")
     assert backups.suggest_copy_bucket_restore("c", END).startswith(
-        f"`zkboot restore --from s3://copies/{BACKUPS} --of c` goes back to"
+        f"`zkboot restore --from s3://copies/{BACKUPS_PREFIX} --of c` goes back to"
     )
     assert backups.suggest_copy_bucket_restore("c", END + 7) == ""
     assert "once the copy can be read" in Site("c", Away(), tmp_path).backups.suggest_copy_bucket_restore("c", END)
-    copies.put(segments.build_segment_key(STREAMS, ClusterIdentity("c", 66), 9 << 32, 9 << 32, 1), b"")
+    copies.put(segments.build_segment_key(STREAMS_PREFIX, ClusterIdentity("c", 66), 9 << 32, 9 << 32, 1), b"")
     assert backups.find_highest_generation_and_epoch("c") == (66, 9)
 
 
-def test_a_restore_without_the_copy_leaps_over_what_it_may_show(copies: Bucket, tmp_path: Path) -> None:
+def test_a_restore_without_the_copy_leaps_over_what_it_may_show(copies: MemoryBucket, tmp_path: Path) -> None:
     """An earlier restore from elsewhere may have left its generation only there."""
     site = Site("c", Away(), tmp_path)
-    ran(site.first, OWN, BEGAN)
+    ran(site.first, OWN, START_TIME)
     generation, epoch = site.backups.find_highest_generation_and_epoch("c")
     assert (
         generation > OWN.generation + MAX_UNSEEN_GENERATIONS + 1
@@ -425,15 +431,17 @@ def test_a_restore_without_the_copy_leaps_over_what_it_may_show(copies: Bucket, 
     )
 
 
-def send(bucket: Bucket, zxid: int, kind: int) -> None:
+def send(bucket: MemoryBucket, zxid: int, kind: int) -> None:
     """Add one transaction of that kind to the stream."""
-    record = data_files.encode_record(transactions.TXN_HEADER_STRUCT.pack(1, 1, zxid, BEGAN * 1000, kind) + struct.pack(">i", 0))
-    bucket.put(segments.build_segment_key(STREAMS, OWN, zxid - 1, zxid, 1), segments.encode_segment([record]))
+    record = data_files.encode_record(
+        transactions.TXN_HEADER_STRUCT.pack(1, 1, zxid, START_TIME * 1000, kind) + struct.pack(">i", 0)
+    )
+    bucket.put(segments.build_segment_key(STREAMS_PREFIX, OWN, zxid - 1, zxid, 1), segments.encode_segment([record]))
 
 
-def test_the_copy_is_ahead_only_by_writes_and_a_node_remembers_that(copies: Bucket, tmp_path: Path) -> None:
+def test_the_copy_is_ahead_only_by_writes_and_a_node_remembers_that(copies: MemoryBucket, tmp_path: Path) -> None:
     backups, cut_off = Site("c", copies, tmp_path).backups, Site("c", Away(), tmp_path).backups
-    ran(copies, OWN, BEGAN)
+    ran(copies, OWN, START_TIME)
     send(copies, END + 8, data_files.CREATE_SESSION)
     assert backups.find_newer_in_copy_bucket("c", END + 7) is None
     with pytest.raises(UnknownFact):
@@ -447,27 +455,27 @@ def test_the_copy_is_ahead_only_by_writes_and_a_node_remembers_that(copies: Buck
         cut_off.find_newer_in_copy_bucket("c", END + 9)
 
 
-def test_a_typed_restore_says_that_it_passes_over_the_copy(copies: Bucket, tmp_path: Path) -> None:
+def test_a_typed_restore_says_that_it_passes_over_the_copy(copies: MemoryBucket, tmp_path: Path) -> None:
     def choose(site: Site) -> plans.RestorePlan:
-        ran(site.first, OWN, BEGAN)
+        ran(site.first, OWN, START_TIME)
         return planning.plan_restore(
             site.world, site.buckets.primary, site.settings, plans.RestoreRequest(None, None, allow_other_cluster=True), print
         )
 
     assert "WARNING: It is unknown whether the copy has later writes" in choose(Site("c", Away(), tmp_path)).success_message
-    ran(copies, OWN, BEGAN)
+    ran(copies, OWN, START_TIME)
     assert "WARNING" not in choose(Site("c", copies, tmp_path)).success_message
     send(copies, END + 8, transactions.SET_DATA)
     chosen = choose(Site("c", copies, tmp_path))
-    assert f"`zkboot restore --from s3://copies/{BACKUPS} --of c`" in chosen.effect_description
+    assert f"`zkboot restore --from s3://copies/{BACKUPS_PREFIX} --of c`" in chosen.effect_description
     assert (
         f"The copy has later writes, up to {END + 8:#x}" in chosen.success_message
         and "zkboot restore" not in chosen.success_message
     )
 
 
-def choose_from(copies: Bucket, site: Site, planned: bool = False, as_of: int | None = None) -> plans.RestorePlan:
-    there = BackupRepository(ReadOnlyStore(copies), BackupLocation("copies", BACKUPS, as_of))
+def choose_from(copies: MemoryBucket, site: Site, planned: bool = False, as_of: int | None = None) -> plans.RestorePlan:
+    there = BackupRepository(ReadOnlyStore(copies), BackupLocation("copies", BACKUPS_PREFIX, as_of))
     return planning.plan_restore(
         site.world,
         there,
@@ -477,30 +485,34 @@ def choose_from(copies: Bucket, site: Site, planned: bool = False, as_of: int | 
     )
 
 
-def test_last_reports_in_a_copy_prove_nothing_without_the_operators_word(copies: Bucket, tmp_path: Path) -> None:
+def test_last_reports_in_a_copy_prove_nothing_without_the_operators_word(copies: MemoryBucket, tmp_path: Path) -> None:
     site = Site("new", copies, tmp_path)
-    ran(copies, OWN, BEGAN)
+    ran(copies, OWN, START_TIME)
     with pytest.raises(CommandRefused, match="has no proof that cluster c has stopped"):
         choose_from(copies, site, planned=True)
-    shutdown_reports.write_shutdown_report(repository(copies), last(1, 7, voters(1, 1)))
+    shutdown_reports.write_shutdown_report(make_repository(copies), last(1, 7, voters(1, 1)))
     planned, unplanned = choose_from(copies, site, planned=True), choose_from(copies, site)
     assert planned.lossless and "; nothing was lost" in planned.success_message
     assert not unplanned.lossless and "add --planned-move" in unplanned.effect_description
 
 
-def test_last_reports_prove_nothing_as_of_an_earlier_time_or_for_a_backup_that_differed(copies: Bucket, tmp_path: Path) -> None:
-    site, name = Site("new", copies, tmp_path), ran(copies, OWN, BEGAN)
-    shutdown_reports.write_shutdown_report(repository(copies), last(1, 7, voters(1, 1)))
+def test_last_reports_prove_nothing_as_of_an_earlier_time_or_for_a_backup_that_differed(
+    copies: MemoryBucket, tmp_path: Path
+) -> None:
+    site, name = Site("new", copies, tmp_path), ran(copies, OWN, START_TIME)
+    shutdown_reports.write_shutdown_report(make_repository(copies), last(1, 7, voters(1, 1)))
     assert choose_from(copies, site, planned=True).lossless
     with pytest.raises(CommandRefused, match="has no proof"):
-        choose_from(copies, site, planned=True, as_of=BEGAN + 60)
-    copies.put(f"{BACKUPS}{name}{DIFFERS_SUFFIX}", b"{}")
+        choose_from(copies, site, planned=True, as_of=START_TIME + 60)
+    copies.put(f"{BACKUPS_PREFIX}{name}{DIFFERS_SUFFIX}", b"{}")
     with pytest.raises(CommandRefused, match="has no proof"):
         choose_from(copies, site, planned=True)
 
 
-def test_a_verified_archive_that_cannot_be_read_now_is_refused_before_a_server_stops(copies: Bucket, tmp_path: Path) -> None:
-    ran(copies, OWN, BEGAN)
+def test_a_verified_archive_that_cannot_be_read_now_is_refused_before_a_server_stops(
+    copies: MemoryBucket, tmp_path: Path
+) -> None:
+    ran(copies, OWN, START_TIME)
 
     def read_from_glacier(key: str) -> Iterator[bytes]:
         yield deny()
@@ -512,40 +524,45 @@ def test_a_verified_archive_that_cannot_be_read_now_is_refused_before_a_server_s
 
 @pytest.mark.parametrize("other", [{"cluster": "staging"}, {"cluster_id": "new"}, {"mode": IMPORT_MODE}], ids=str)
 def test_a_restore_of_an_import_an_own_backup_or_another_names_backup_marks_nobody(
-    copies: Bucket, tmp_path: Path, other: dict[str, Any]
+    copies: MemoryBucket, tmp_path: Path, other: dict[str, Any]
 ) -> None:
-    site, name = Site("new", copies, tmp_path), ran(copies, OWN, BEGAN)
-    copies.put(f"{BACKUPS}{name}{MANIFEST_SUFFIX}", serialize_manifest(repository(copies).read_manifest(name)._replace(**other)))
-    site.restored(name, BEGAN + 600)
+    site, name = Site("new", copies, tmp_path), ran(copies, OWN, START_TIME)
+    copies.put(
+        f"{BACKUPS_PREFIX}{name}{MANIFEST_SUFFIX}",
+        serialize_manifest(make_repository(copies).read_manifest(name)._replace(**other)),
+    )
+    site.restored(name, START_TIME + 600)
     assert marked(copies) == marked(site.first) == set()
 
 
-def test_a_damaged_manifest_of_the_source_is_no_evidence_that_it_has_stopped(copies: Bucket, tmp_path: Path) -> None:
-    site, name = Site("new", copies, tmp_path), ran(copies, OWN, BEGAN)
-    copies.put(f"{BACKUPS}{name}{MANIFEST_SUFFIX}", b"{")
+def test_a_damaged_manifest_of_the_source_is_no_evidence_that_it_has_stopped(copies: MemoryBucket, tmp_path: Path) -> None:
+    site, name = Site("new", copies, tmp_path), ran(copies, OWN, START_TIME)
+    copies.put(f"{BACKUPS_PREFIX}{name}{MANIFEST_SUFFIX}", b"{")
     with pytest.raises(NoEvidence):
-        site.restored(name, BEGAN + 600)
+        site.restored(name, START_TIME + 600)
     assert marked(copies) == marked(site.first) == set()
 
 
 def test_a_cluster_that_has_reseeded_since_its_restore_can_still_keep_its_clients(
-    copies: Bucket, tmp_path: Path, typed: Callable[..., int]
+    copies: MemoryBucket, tmp_path: Path, typed: Callable[..., int]
 ) -> None:
     new = Site("new", copies, tmp_path)
-    new.restored(ran(copies, OWN, BEGAN + 5), BEGAN)
-    new.record.source, new.record.origin = "", GenerationOrigin(BEGAN + 9000, 0x20, parent=3)
+    new.restored(ran(copies, OWN, START_TIME + 5), START_TIME)
+    new.record.source, new.record.origin = "", GenerationOrigin(START_TIME + 9000, 0x20, parent=3)
     assert typed(new, *CONFIRM) == 0 and marked(copies) == {"c"}
 
 
-def refuse_to_list_the_stream(bucket: Bucket, patch: pytest.MonkeyPatch) -> None:
+def refuse_to_list_the_stream(bucket: MemoryBucket, patch: pytest.MonkeyPatch) -> None:
     listing = bucket.list
-    patch.setattr(bucket, "list", lambda prefix, after="": deny() if prefix.startswith(STREAMS) else listing(prefix, after))
+    patch.setattr(
+        bucket, "list", lambda prefix, after="": deny() if prefix.startswith(STREAMS_PREFIX) else listing(prefix, after)
+    )
 
 
 def test_a_restore_leaps_over_what_a_stream_that_it_may_not_list_may_show(
-    copies: Bucket, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    copies: MemoryBucket, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    ran(copies, OWN, BEGAN)
+    ran(copies, OWN, START_TIME)
     refuse_to_list_the_stream(copies, monkeypatch)
     generation, epoch = Site("c", copies, tmp_path).backups.find_highest_generation_and_epoch("c")
     assert (
@@ -555,11 +572,11 @@ def test_a_restore_leaps_over_what_a_stream_that_it_may_not_list_may_show(
 
 
 def test_an_empty_copy_is_not_ahead_but_one_whose_stream_is_refused_may_be(
-    copies: Bucket, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    copies: MemoryBucket, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     backups = Site("c", copies, tmp_path).backups
     assert backups.find_newer_in_copy_bucket("c", END + 7) is None
-    ran(copies, OWN, BEGAN)
+    ran(copies, OWN, START_TIME)
     refuse_to_list_the_stream(copies, monkeypatch)
     with pytest.raises(UnknownFact):
         backups.find_newer_in_copy_bucket("c", END + 7)

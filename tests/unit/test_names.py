@@ -6,7 +6,7 @@ from string import Template
 import pytest
 
 from tests.lab import iam
-from tests.lab.region import NAMES_POLICY
+from tests.lab.region import DNS_POLICY_TEMPLATE
 from zkboot.policy.dns_names import (
     ALWAYS_PUBLISHED_NUMBERS,
     RecordSet,
@@ -82,9 +82,9 @@ def test_each_family_of_addresses_has_its_record() -> None:
 )
 def test_an_instance_may_change_the_members_names_and_no_others(names: str, may: bool) -> None:
     words = {"partition": "aws", "zone": "Z1", "name": NAME, "each": "zk-*.orders.internal"}
-    policy = Template(NAMES_POLICY.read_text()).substitute(words)
+    policy = Template(DNS_POLICY_TEMPLATE.read_text()).substitute(words)
     key = "route53:ChangeResourceRecordSets"
     asked = {f"{key}NormalizedRecordNames": names, f"{key}RecordTypes": "A"}
-    call = iam.Call("", "", "us-east-1", key, ("arn:aws:route53:::hostedzone/Z1",), asked, "query")
-    assert iam.allowed(call, [policy]) == may
-    assert not iam.allowed(call._replace(context={**asked, f"{key}RecordTypes": "A,MX"}), [policy])
+    call = iam.ApiCall("", "", "us-east-1", key, ("arn:aws:route53:::hostedzone/Z1",), asked, "query")
+    assert iam.policies_allow(call, [policy]) == may
+    assert not iam.policies_allow(call._replace(context={**asked, f"{key}RecordTypes": "A,MX"}), [policy])

@@ -2,7 +2,7 @@
 
 from itertools import permutations
 
-from tests.lab.situation import IDENTITY, RECORD
+from tests.lab.sample_cycle import IDENTITY, RECORD
 from zkboot.model import QuarantineEntry
 from zkboot.policy.ranking import DataCopy, sort_newest_first
 

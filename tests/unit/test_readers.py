@@ -12,14 +12,14 @@ from typing import Any
 
 import pytest
 
-from tests.lab.zk_data import LOG_HEADER, own, record, text, tree, write_snapshot, znode
+from tests.lab.zk_data import LOG_HEADER, default_znodes, pack_log_entry, pack_string, pack_tree, pack_znode, write_snapshot
 from zkboot.backup import file_selection
 from zkboot.errors import DamagedData
 from zkboot.restore import subtree_diff, tree_usage
 from zkboot.zookeeper.file_formats import data_files, log_blocks, snapshot_parser, txnlog, znode_tree
 
 HEADER = struct.pack(">4siq", b"ZKSN", 2, -1)
-WHOLE = HEADER + tree(*own(b"data"))
+WHOLE = HEADER + pack_tree(*default_znodes(b"data"))
 PLACES = {
     "sessions": 16,
     "lists of ACLs": 32,
@@ -83,36 +83,38 @@ def test_a_flipped_bit_in_a_length_is_named_and_takes_no_memory(place: str, read
 
 def test_long_paths_and_long_data_are_read_whole(tmp_path: Path) -> None:
     path, data = "/" + "x" * 3_000_000, bytes(range(256)) * 20_000
-    file = write_snapshot(tmp_path, 5, content=tree(*own(b""), znode(path, data), znode(f"{path}/child", None)))
+    file = write_snapshot(
+        tmp_path, 5, content=pack_tree(*default_znodes(b""), pack_znode(path, data), pack_znode(f"{path}/child", None))
+    )
     assert data_files.verify_snapshot_file(str(file)).largest_data_bytes == len(data)
     found = dict(znode_tree.read_snapshot_znodes(io.BytesIO(file.read_bytes()), "", lambda name: name.startswith(b"/x")))
     assert [one.data_or_none for one in found.values()] == [data, None]
 
 
 def test_a_flipped_bit_in_the_length_of_a_record_takes_no_memory(tmp_path: Path) -> None:
-    second = bytearray(record(2))
+    second = bytearray(pack_log_entry(2))
     second[8] = 4
     with (log := tmp_path / "log.1").open("wb") as file:
-        file.write(LOG_HEADER + record(1) + second + record(3))
+        file.write(LOG_HEADER + pack_log_entry(1) + second + pack_log_entry(3))
         file.truncate(80 << 20)
-    offset = len(LOG_HEADER + record(1))
+    offset = len(LOG_HEADER + pack_log_entry(1))
     with little_memory(), log.open("rb") as file, pytest.raises(DamagedData, match=rf"log.1, offset {offset}: the length"):
         data_files.read_and_check_log_header(file, str(log))
         list(data_files.read_records(file, str(log), len(LOG_HEADER), data_files.MAX_LENGTH_BYTES))
 
 
 def test_a_long_record_is_whole_unfinished_or_damaged(tmp_path: Path) -> None:
-    log, long = tmp_path / "log.1", record(2, b"aB" * 20 + bytes([7]) * 2_000_000)
+    log, long = tmp_path / "log.1", pack_log_entry(2, b"aB" * 20 + bytes([7]) * 2_000_000)
     for content, count in ((long, 2), (long[:-9], 1), (long[:-9] + bytes(100), 1)):
-        log.write_bytes(LOG_HEADER + record(1) + content)
+        log.write_bytes(LOG_HEADER + pack_log_entry(1) + content)
         assert len(list(txnlog.read_log(str(log), data_files.MAX_LENGTH_BYTES))) == count
-    log.write_bytes(LOG_HEADER + record(1) + long[:-9] + b"x" + long[-8:])
+    log.write_bytes(LOG_HEADER + pack_log_entry(1) + long[:-9] + b"x" + long[-8:])
     with pytest.raises(DamagedData, match="fails its checksum"):
         list(txnlog.read_log(str(log), data_files.MAX_LENGTH_BYTES))
 
 
 def test_a_damaged_snapshot_is_read_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    write_snapshot(tmp_path, 5, content=tree(*own(b""), znode("/a/b")))
+    write_snapshot(tmp_path, 5, content=pack_tree(*default_znodes(b""), pack_znode("/a/b")))
     read, verify = list[object](), data_files.verify_snapshot_stream
     monkeypatch.setattr(data_files, "verify_snapshot_stream", lambda *asked: read.append(asked) or verify(*asked))  # type: ignore[func-returns-value]
     with (
@@ -132,7 +134,9 @@ SHAPES: dict[str, Callable[[int], list[str]]] = {
 
 def read_all(paths: list[str]) -> None:
     """Each znode is ephemeral, and then its session ends without naming it, as in the logs of ZooKeeper 3.5."""
-    content = HEADER + tree(znode(""), *(znode(path, b"data", owner=100 + number) for number, path in enumerate(paths)))
+    content = HEADER + pack_tree(
+        pack_znode(""), *(pack_znode(path, b"data", owner=100 + number) for number, path in enumerate(paths))
+    )
     counts, subtree = tree_usage.UsageCounter(), znode_tree.Subtree("/")
     counts.load_snapshot(io.BytesIO(content), "")
     counts.rank_subtrees(lambda tally: (tally.znodes, tally.size), 10)
@@ -172,15 +176,21 @@ def test_top_sees_znodes_that_grow_and_shrink_in_place(monkeypatch: pytest.Monke
         monkeypatch.setattr(tree_usage, "MAX_SAMPLED_SIZES", kept)
         sizes = {"/cursors": (1, 1200), "/emptied": (900, 0), "/still": (500, 500)}
         paths = {parent: [f"{parent}/{number:04}" for number in range(2000)] for parent in sizes}
-        below = (one for top_, (size, _) in sizes.items() for one in (znode(top_), *(znode(p, bytes(size)) for p in paths[top_])))
+        below = (
+            one
+            for top_, (size, _) in sizes.items()
+            for one in (pack_znode(top_), *(pack_znode(p, bytes(size)) for p in paths[top_]))
+        )
         counts = tree_usage.UsageCounter()
-        counts.load_snapshot(io.BytesIO(HEADER + tree(znode(""), *below)), "")
+        counts.load_snapshot(io.BytesIO(HEADER + pack_tree(pack_znode(""), *below)), "")
         counts.start_window()
         sets = [
-            text(path) + text("x" * sizes[parent][1]) + bytes(4) for parent in ("/cursors", "/emptied") for path in paths[parent]
+            pack_string(path) + pack_string("x" * sizes[parent][1]) + bytes(4)
+            for parent in ("/cursors", "/emptied")
+            for path in paths[parent]
         ]
         counts.count_transactions(
-            log_blocks.parse_blocks(b"".join(record(zxid, body, 5) for zxid, body in enumerate(sets, 2)), 0)[0][0]
+            log_blocks.parse_blocks(b"".join(pack_log_entry(zxid, body, 5) for zxid, body in enumerate(sets, 2)), 0)[0][0]
         )
         for parent, (before, after) in sizes.items():
             tally = counts.paths[parent.encode()]

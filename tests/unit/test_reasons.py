@@ -8,7 +8,7 @@ from typing import Any, cast
 
 import pytest
 
-from tests.lab.situation import INSTANCES, SERVING
+from tests.lab.sample_cycle import INSTANCES, SERVING_OBSERVATION
 from zkboot.cli import command_support
 from zkboot.errors import UnknownFact
 from zkboot.loop import housekeeping_tasks
@@ -37,10 +37,10 @@ def run(turn: CycleResult, folder: Path, monkeypatch: pytest.MonkeyPatch) -> dic
 def bad_canary() -> Decision:
     instances = {i: one._replace(template="old") for i, one in INSTANCES.items()}
     instances["i-1"] = instances["i-1"]._replace(template="new", lifecycle="Pending:Wait")
-    seen = SERVING._replace(
-        group=SERVING.group._replace(instances=instances),
-        quorum=SERVING.quorum._replace(leader=3),
-        server=SERVING.server._replace(mode=Mode.FOLLOWER),
+    seen = SERVING_OBSERVATION._replace(
+        group=SERVING_OBSERVATION.group._replace(instances=instances),
+        quorum=SERVING_OBSERVATION.quorum._replace(leader=3),
+        server=SERVING_OBSERVATION.server._replace(mode=Mode.FOLLOWER),
         comparison=CanaryComparison("3.9", "3.9", 7, 0),
     )
     return canary.wait_for_comparison(ClusterView(seen))

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from tests.lab.situation import SERVING
+from tests.lab.sample_cycle import SERVING_OBSERVATION
 from zkboot.errors import UnknownFact
 from zkboot.host import systemd
 from zkboot.loop import backoff, cycle_commands
@@ -25,11 +25,13 @@ SETTINGS = Settings("demo", Aws("bucket"))
 
 def test_a_member_that_is_taken_out_by_hand_does_not_say_that_it_is_terminated(monkeypatch: pytest.MonkeyPatch) -> None:
     """The policy decides in the same way in both cases. Here the ensemble needs the member."""
-    two_of_three = SERVING.quorum._replace(serving=frozenset({1, 3}))
+    two_of_three = SERVING_OBSERVATION.quorum._replace(serving=frozenset({1, 3}))
     said: list[str] = []
 
     def turn(world: World, *_: object) -> CycleResult:
-        needed = decide_by_table(SERVING._replace(terminating=True, asked_to_leave=world.asked_to_leave, quorum=two_of_three))
+        needed = decide_by_table(
+            SERVING_OBSERVATION._replace(terminating=True, asked_to_leave=world.asked_to_leave, quorum=two_of_three)
+        )
         return CycleResult(None, needed, needed.reason)
 
     monkeypatch.setattr(cycle_commands, "run_cycle", turn)
@@ -50,8 +52,10 @@ def test_the_first_pauses_are_short() -> None:
     ("row", "seconds", "left"), [(18, None, 14), (18, 13.5, 0.5), (18, 14.5, float("inf")), (17, 13.5, float("inf"))]
 )
 def test_a_node_looks_again_when_too_few_voters_were_found_for_long_enough(row: int, seconds: float | None, left: float) -> None:
-    ages = {} if seconds is None else {majority_lost_condition_name(SERVING.record.revision): ConditionAge(seconds, 0.0)}
-    seen = SERVING._replace(limits=SETTINGS.build_policy_limits(), condition_ages=ages)
+    ages = (
+        {} if seconds is None else {majority_lost_condition_name(SERVING_OBSERVATION.record.revision): ConditionAge(seconds, 0.0)}
+    )
+    seen = SERVING_OBSERVATION._replace(limits=SETTINGS.build_policy_limits(), condition_ages=ages)
     assert backoff.quorum_loss_grace_seconds_left(CycleResult(seen, Decision(row, Action.WAIT, ""), "")) == left
 
 
@@ -96,16 +100,16 @@ class Answers:
 
 
 def test_a_started_server_ends_the_pause_when_it_serves() -> None:
-    address = SERVING.me.address
+    address = SERVING_OBSERVATION.me.address
     answers = Answers({address: None}, {address: ServerStats(Mode.NONE, 0)}, {address: ServerStats(Mode.LEADER, 0x100000000)})
     world: Any = SimpleNamespace(clock=answers, server=SimpleNamespace(ask=answers))  # nothing else is asked
-    backoff.sleep_between_cycles(world, SETTINGS, CycleResult(SERVING, Decision(15, Action.BUILD_SEED, ""), ""), 1)
+    backoff.sleep_between_cycles(world, SETTINGS, CycleResult(SERVING_OBSERVATION, Decision(15, Action.BUILD_SEED, ""), ""), 1)
     assert answers.pauses == 2
 
 
 def pauses(latest: CycleResult, *answers: ServerStats | None) -> int:
     """Return after how many pauses the next turn begins, if this node's own server gives these answers."""
-    told = Answers(*({SERVING.me.address: answer} for answer in answers))
+    told = Answers(*({SERVING_OBSERVATION.me.address: answer} for answer in answers))
     world: Any = SimpleNamespace(clock=told, server=SimpleNamespace(ask=told))
     backoff.sleep_between_cycles(world, SETTINGS, latest, 1)
     return told.pauses
@@ -113,34 +117,38 @@ def pauses(latest: CycleResult, *answers: ServerStats | None) -> int:
 
 def test_what_changed_during_the_turn_ends_the_pause_at_once() -> None:
     copying, has_all = (ServerStats(mode, 0x100000001) for mode in (Mode.NONE, Mode.OBSERVER))
-    waits = CycleResult(SERVING, Decision(8, Action.WAIT, ""), "", server_stats={SERVING.me.address: copying})
+    waits = CycleResult(
+        SERVING_OBSERVATION, Decision(8, Action.WAIT, ""), "", server_stats={SERVING_OBSERVATION.me.address: copying}
+    )
     assert pauses(waits, has_all) == 0
 
 
 def test_a_node_that_decides_the_same_after_each_change_slows_down() -> None:
     rests: list[float] = []
-    address, clock = SERVING.me.address, SimpleNamespace(monotonic=float, sleep=rests.append)
+    address, clock = SERVING_OBSERVATION.me.address, SimpleNamespace(monotonic=float, sleep=rests.append)
     world: Any = SimpleNamespace(
         clock=clock, server=SimpleNamespace(ask=lambda asked: {address: ServerStats(Mode.LEADER, 0x100000001)})
     )
     for times in (3, 4, 1000):
         backoff.sleep_between_cycles(
-            world, SETTINGS, CycleResult(SERVING._replace(quorum=None), Decision(17, Action.WAIT, ""), ""), times
+            world, SETTINGS, CycleResult(SERVING_OBSERVATION._replace(quorum=None), Decision(17, Action.WAIT, ""), ""), times
         )
     assert rests == [pytest.approx(0.2), SETTINGS.timing.turn_pause]
 
 
 def test_a_node_beside_the_seed_goes_on_when_the_seed_has_written() -> None:
-    started = CycleResult(SERVING._replace(quorum=None), Decision(16, Action.JOIN, ""), "")
+    started = CycleResult(SERVING_OBSERVATION._replace(quorum=None), Decision(16, Action.JOIN, ""), "")
     assert pauses(started, None, ServerStats(Mode.OBSERVER, 0x100000000), ServerStats(Mode.OBSERVER, 0x100000001)) == 2
 
 
 def test_a_seed_waits_for_the_others_after_its_proof() -> None:
-    assert isinstance(SERVING.quorum, Quorum)
-    alone = SERVING._replace(quorum=SERVING.quorum._replace(serving=frozenset({SERVING.quorum.leader})))
+    assert isinstance(SERVING_OBSERVATION.quorum, Quorum)
+    alone = SERVING_OBSERVATION._replace(
+        quorum=SERVING_OBSERVATION.quorum._replace(serving=frozenset({SERVING_OBSERVATION.quorum.leader}))
+    )
     proved = Decision(6, Action.PROVE_QUORUM, "")
     assert backoff.is_waiting_for_change(CycleResult(alone, proved, "")) and not backoff.is_waiting_for_change(
-        CycleResult(SERVING, proved, "")
+        CycleResult(SERVING_OBSERVATION, proved, "")
     )
     assert not backoff.is_waiting_for_change(
         CycleResult(alone._replace(group=Unknown("DescribeInstances: throttled")), proved, "")
@@ -155,6 +163,8 @@ def test_the_first_instance_goes_on_when_all_have_reported_and_the_others_when_t
     for me, answers in (("i-1", Answers(*(reports[:count] for count in (1, 2, 2, 3)))), ("i-2", Answers([], [], [], [record]))):
         world: Any = SimpleNamespace(clock=answers, store=SimpleNamespace(list=answers))
         instances = {i: Instance(i, "", "", "running", "Pending:Wait") for i in ("i-1", "i-2", "i-3")}
-        seen = SERVING._replace(reports={}, group=Group(3, instances, True, 0.0), me=SERVING.me._replace(instance_id=me))
+        seen = SERVING_OBSERVATION._replace(
+            reports={}, group=Group(3, instances, True, 0.0), me=SERVING_OBSERVATION.me._replace(instance_id=me)
+        )
         backoff.sleep_between_cycles(world, SETTINGS, CycleResult(seen, Decision(13, Action.WAIT, ""), ""), 1)
         assert answers.pauses == 3, me

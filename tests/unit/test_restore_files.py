@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from tests.lab.servers import IDENTITY
-from tests.lab.stream import BACKUPS, LARGEST, STREAMS, Bucket, back_up, repository
+from tests.lab.stream import BACKUPS_PREFIX, MAX_ENTRY_BYTES, STREAMS_PREFIX, MemoryBucket, back_up_data_dir, make_repository
 from tests.lab.zk_data import write_snapshot
 from tests.unit import jute
 from tests.unit.stand_ins import ControlStore
@@ -52,13 +52,13 @@ class Site:
 
     def __init__(self, root: Path) -> None:
         node = Node(data_log_dir=f"{root}/data", **{f"{name}_dir": f"{root}/{name}" for name in ("conf", "data", "state", "run")})
-        self.settings = Settings("test", Aws("b"), node, backup=Backup(prefix=BACKUPS, bucket="b"))
+        self.settings = Settings("test", Aws("b"), node, backup=Backup(prefix=BACKUPS_PREFIX, bucket="b"))
         self.archives = Quarantine(node.data_dir, node.log_dir, node.conf_dir)
-        self.bucket = Bucket()
-        self.repository = repository(self.bucket)
+        self.bucket = MemoryBucket()
+        self.repository = make_repository(self.bucket)
         write_snapshot(root / "old/version-2", E1)
         jute.write_log(root / "old/version-2", E1 + 1, jute.create("/a", b"one"), jute.set_data("/a", b"two"))
-        self.manifest = back_up(self.bucket, root / "old")
+        self.manifest = back_up_data_dir(self.bucket, root / "old")
         self.stream(BACKED_UP, *STREAMED)
         me = SimpleNamespace(instance_id="i-1")
         self.world: Any = SimpleNamespace(
@@ -66,8 +66,8 @@ class Site:
         )
 
     def stream(self, after: int, *logged: jute.Transaction, ending: str = "") -> None:
-        key = segments.build_segment_key(STREAMS, IDENTITY, after, after + len(logged), 1)
-        self.bucket.put(key + ending, segments.encode_segment(jute.records(after + 1, logged)))
+        key = segments.build_segment_key(STREAMS_PREFIX, IDENTITY, after, after + len(logged), 1)
+        self.bucket.put(key + ending, segments.encode_segment(jute.pack_log_entries(after + 1, logged)))
 
     def record(self, state: GenerationState = GenerationState.CREATED, source: str = "") -> None:
         scope = ClusterScope("1", "eu-west-1", "vpc", "group")
@@ -75,7 +75,7 @@ class Site:
         records.create_record(self.world.store, "test", record)
 
     def replace_manifest(self, manifest: Manifest) -> None:
-        self.bucket.put(f"{BACKUPS}{manifest.name}{MANIFEST_SUFFIX}", manifests.serialize_manifest(manifest))
+        self.bucket.put(f"{BACKUPS_PREFIX}{manifest.name}{MANIFEST_SUFFIX}", manifests.serialize_manifest(manifest))
 
     def choose(self, before: RestorePoint | None = None, **more: Any) -> plans.RestorePlan:
         return planning.plan_restore(
@@ -83,13 +83,13 @@ class Site:
         )
 
     def download(self, last: int | None) -> folder_contents.FolderContents:
-        download = seed_files.resolve_source(self.repository, RestoreSource(BACKUPS, self.manifest.name, last))
+        download = seed_files.resolve_source(self.repository, RestoreSource(BACKUPS_PREFIX, self.manifest.name, last))
         seed_files.unpack(download, self.settings, "restored", NEXT, 1, print)
         return held_in(self.archives.entry_data_and_log_dirs("restored")[0])
 
 
 def held_in(data_dir: str | Path) -> folder_contents.FolderContents:
-    return folder_contents.DataFolderReader(str(data_dir), str(data_dir), LARGEST).read_contents()
+    return folder_contents.DataFolderReader(str(data_dir), str(data_dir), MAX_ENTRY_BYTES).read_contents()
 
 
 @pytest.fixture
@@ -101,7 +101,7 @@ def site(tmp_path: Path) -> Site:
 
 
 def test_the_stream_is_measured_before_it_is_restored(site: Site) -> None:
-    creation, *others = map(len, jute.records(1, STREAMED))
+    creation, *others = map(len, jute.pack_log_entries(1, STREAMED))
     around = data_files.RECORD_HEADER_STRUCT.size + len(data_files.RECORD_END_BYTE)
     state, measured = verify_stream(search.find_restore_chain(site.repository, LATEST, IDENTITY.cluster_id))
     assert (state.last_zxid, measured) == (LAST, StreamSize(creation + sum(others), creation - around, creation))
@@ -129,7 +129,7 @@ def test_a_zxid_of_a_later_epoch_is_taken_for_a_typing_error(site: Site) -> None
 @pytest.mark.parametrize("last", [LAST - 1, LAST + 2], ids=["the stream has grown since", "it ends in a member's last log"])
 def test_a_repeated_restore_goes_to_the_transaction_that_the_interrupted_one_chose(site: Site, last: int) -> None:
     site.stream(LAST, *[jute.set_data("/a", b"last")] * 3, ending=segments.LOG_TAIL_SUFFIX)
-    site.record(GenerationState.RESTORING, str(RestoreSource(BACKUPS, site.manifest.name, last)))
+    site.record(GenerationState.RESTORING, str(RestoreSource(BACKUPS_PREFIX, site.manifest.name, last)))
     assert site.choose().last_zxid == last
 
 
@@ -149,7 +149,12 @@ def test_a_confirmed_planned_move_goes_to_the_end_that_the_last_reports_prove(si
 def test_a_path_is_read_as_it_was_in_the_recorded_cluster(site: Site) -> None:
     site.record()
     past = subtree_restore.make_past_subtree_reader(site.world, site.repository, site.settings, f"{LAST:#x}")("/a")
-    assert (past.tree["/a"].data, past.last_zxid, past.timestamp, past.backup_name) == (b"three", LAST - 1, jute.BEGAN + 4, "")
+    assert (past.tree["/a"].data, past.last_zxid, past.timestamp, past.backup_name) == (
+        b"three",
+        LAST - 1,
+        jute.START_TIME + 4,
+        "",
+    )
 
 
 # --- the files
@@ -167,7 +172,7 @@ def test_a_stream_that_does_not_fit_leaves_no_archive_and_blocks_no_shorter_rest
     site: Site, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (needed,) = seed_files.compute_needed_bytes_by_disk(site.manifest, site.settings).values()
-    monkeypatch.setattr(files, "free_bytes", lambda folder: needed + len(jute.records(1, STREAMED)[0]))
+    monkeypatch.setattr(files, "free_bytes", lambda folder: needed + len(jute.pack_log_entries(1, STREAMED)[0]))
     with pytest.raises(seed_files.SeedDiskTooSmall):
         site.download(LAST)
     assert not site.archives.list_complete_entries()

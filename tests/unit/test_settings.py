@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab.settings_cases import IMPOSSIBLE, NOT_FOR_ZOO_CFG, WITH_SECRETS, WRONG_BACKUPS
+from tests.lab.settings_cases import INVALID_BACKUP_OVERRIDES, INVALID_OVERRIDES, INVALID_ZOO_CFG_VALUES, OVERRIDES_WITH_SECRETS
 from zkboot.errors import SettingsError
 from zkboot.model import Limits, Ports
 from zkboot.settings import aws_keys, loading
@@ -150,12 +150,12 @@ def test_all_problems_are_named_at_once_with_file_line_and_key(write) -> None:
     ]
 
 
-@pytest.mark.parametrize(("overrides", "says"), IMPOSSIBLE)
+@pytest.mark.parametrize(("overrides", "says"), INVALID_OVERRIDES)
 def test_an_impossible_value_is_one_problem(overrides: dict[str, str], says: str) -> None:
     assert says in problem(**overrides)
 
 
-@pytest.mark.parametrize(("overrides", "says"), WRONG_BACKUPS)
+@pytest.mark.parametrize(("overrides", "says"), INVALID_BACKUP_OVERRIDES)
 def test_what_is_wrong_with_backups_and_what_older_tools_had(overrides: dict[str, str], says: str) -> None:
     found = problem(**overrides)
     assert found.startswith(says) and "AKIA" not in found.removeprefix(says) and '"secret"' not in found
@@ -194,7 +194,7 @@ def test_keys_that_cannot_be_used_are_named_and_not_shown(write, lines: str, lin
     assert problems(path) == [f"{path}{line}: {says}"]
 
 
-@pytest.mark.parametrize("overrides", WITH_SECRETS)
+@pytest.mark.parametrize("overrides", OVERRIDES_WITH_SECRETS)
 def test_no_problem_shows_a_secret(overrides: dict[str, str]) -> None:
     (said,) = problems(None, REQUIRED | overrides)
     assert "lips" not in said and next(iter(overrides)).partition("=")[0] in said
@@ -237,7 +237,7 @@ def test_names_for_a_certificate_need_one() -> None:
     )
 
 
-@pytest.mark.parametrize("value", NOT_FOR_ZOO_CFG)
+@pytest.mark.parametrize("value", INVALID_ZOO_CFG_VALUES)
 def test_what_zoo_cfg_cannot_hold_is_not_passed_on(value: str) -> None:
     assert len(problems(None, REQUIRED | {f"{EXTRA_PROPERTIES_KEY}.some.key": value})) == 1
 

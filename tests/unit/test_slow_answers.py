@@ -7,8 +7,8 @@ from contextlib import contextmanager
 
 import pytest
 
-from tests.lab.schema import checked
-from tests.lab.situation import TURN
+from tests.lab.sample_cycle import CYCLE_RESULT
+from tests.lab.schema import parse_and_validate
 from zkboot.cli import node_status, node_status_output
 from zkboot.model import Mode, Server
 from zkboot.node_protocols import ServerStats
@@ -50,9 +50,11 @@ def test_a_leader_whose_figures_are_late_still_leads(monkeypatch: pytest.MonkeyP
 def test_status_says_if_counters_are_unknown(whole: bool) -> None:
     counters = f"{four_letter_words.REJECTED_CONNECTIONS_METRIC}\t0\n{four_letter_words.DIGEST_MISMATCHES_METRIC}\t0\n".encode()
     with leader(lambda over: iter([FIGURES + counters * whole])) as (address, port):
-        told = node_status.Status(TURN, node_status.fetch_server_stats([Server(1, address, client_port=port)], 30))
+        told = node_status.Status(CYCLE_RESULT, node_status.fetch_server_stats([Server(1, address, client_port=port)], 30))
     assert ("it is unknown whether the tree of server 1 differs" in node_status_output.format_status_text(told)) != whole
-    assert checked(node_status_output.format_status_json(told), "status")[0]["servers"]["1"]["counters_unknown"] != whole
+    assert (
+        parse_and_validate(node_status_output.format_status_json(told), "status")[0]["servers"]["1"]["counters_unknown"] != whole
+    )
 
 
 def test_an_answer_that_has_begun_is_read_to_its_end_in_little_memory() -> None:

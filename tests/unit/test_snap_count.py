@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from tests.lab.zk_data import own, tree, write_snapshot, znode
+from tests.lab.zk_data import default_znodes, pack_tree, pack_znode, write_snapshot
 from zkboot import files
 from zkboot.actions.local_server import write_server_config
 from zkboot.loop.quorum_discovery import build_quorum
@@ -67,7 +67,7 @@ def test_without_a_leader_the_own_snapshot_tells(tmp_path: Path, monkeypatch: py
     monkeypatch.setattr(sizing, "DEFAULT_SNAP_COUNT", 10)
     disk, folder = new_disk(tmp_path, {}), tmp_path / "data/version-2"
     folder.mkdir(exist_ok=True)
-    write_snapshot(folder, 1, content=tree(*own(b""), *(znode(f"/{number}") for number in range(90))))
+    write_snapshot(folder, 1, content=pack_tree(*default_znodes(b""), *(pack_znode(f"/{number}") for number in range(90))))
     start_beside(disk, None)
     assert written(tmp_path) == {"snapCount": "30", **LIMITS}
 

@@ -4,9 +4,9 @@ import time
 
 import pytest
 
-from tests.lab.stream import BACKUPS, STREAMS, node_backups, repository
-from tests.unit.backups import manifest_of
-from tests.unit.streams import NOTHING, SETTINGS, Cluster, Written
+from tests.lab.stream import BACKUPS_PREFIX, STREAMS_PREFIX, make_node_backups, make_repository
+from tests.unit.backups import make_manifest
+from tests.unit.streams import EMPTY_MANIFEST_FIELDS, SETTINGS, Cluster, TimedTransaction
 from zkboot.backup import manifest as manifests
 from zkboot.backup.manifest import MANIFEST_SUFFIX, TARBALL_SUFFIX
 from zkboot.backup.restore_source import parse_restore_source
@@ -24,7 +24,7 @@ class Known(Cluster):
 
     def __init__(self) -> None:
         super().__init__(0)
-        self.backups = node_backups(self.bucket, SETTINGS)
+        self.backups = make_node_backups(self.bucket, SETTINGS)
         self.write(2)
         self.back_up()
         self.write(3)
@@ -33,23 +33,23 @@ class Known(Cluster):
     def imported(self, last: int) -> str:
         self.now += 10
         name = manifests.backup_name_at(self.now)
-        made = manifest_of({**NOTHING, "last": last})._replace(name=name, cluster_id="other", epoch=last >> 32)
-        self.bucket.put(f"{BACKUPS}{name}{TARBALL_SUFFIX}", b"")
-        self.bucket.put(f"{BACKUPS}{name}{MANIFEST_SUFFIX}", manifests.serialize_manifest(made))
+        made = make_manifest({**EMPTY_MANIFEST_FIELDS, "last": last})._replace(name=name, cluster_id="other", epoch=last >> 32)
+        self.bucket.put(f"{BACKUPS_PREFIX}{name}{TARBALL_SUFFIX}", b"")
+        self.bucket.put(f"{BACKUPS_PREFIX}{name}{MANIFEST_SUFFIX}", manifests.serialize_manifest(made))
         return name
 
     def begin(self, zxid: int, parent: int, name: str = "") -> None:
         """The next generation begins, and makes three transactions."""
         self.generation, self.epoch = self.generation + 1, self.epoch + 65_536
         self.backups.write_lineage(
-            ClusterIdentity("c", self.generation), GenerationOrigin(0.0, zxid, parent=parent), name and BACKUPS + name
+            ClusterIdentity("c", self.generation), GenerationOrigin(0.0, zxid, parent=parent), name and BACKUPS_PREFIX + name
         )
-        self.history, self.after = [Written(zxid, self.now)], zxid
+        self.history, self.after = [TimedTransaction(zxid, self.now)], zxid
         self.write(3)
         self.ship()
 
     def found(self, point: point_in_time.RestorePoint = point_in_time.LATEST) -> tuple[str, list[int]]:
-        found = search.find_restore_chain(repository(self.bucket), point, "c")
+        found = search.find_restore_chain(make_repository(self.bucket), point, "c")
         return found.manifest.cluster_id, [
             found.manifest.last,
             *(record.zxid for record in point_in_time.read_chain_records(found)),
@@ -65,11 +65,11 @@ def test_an_import_and_the_writes_after_it_come_back(last: int) -> None:
     newest, end = cluster.backups.find_newest_restorable("c"), cluster.history[-1].zxid
     assert newest is not None and (newest.name, newest.identity, newest.zxid) == (name, ClusterIdentity("c", 2), end)
     for again in (
-        cluster.backups.describe_backup(BACKUPS + newest.source_name),
+        cluster.backups.describe_backup(BACKUPS_PREFIX + newest.source_name),
         cluster.backups.find_restorable_ending_at("c", end),
     ):
         assert again is not None and again._replace(age=0) == newest._replace(age=0)
-    assert parse_restore_source(BACKUPS + newest.source_name).backup_path == BACKUPS + name
+    assert parse_restore_source(BACKUPS_PREFIX + newest.source_name).backup_path == BACKUPS_PREFIX + name
     assert cluster.found(point_in_time.RestorePoint("then", timestamp=until + 5)) == ("c", [E1 + 2, E1 + 3, E1 + 4, E1 + 5])
 
 
@@ -108,7 +108,7 @@ def test_a_member_that_has_lost_a_log_hides_no_writes(others_tell: bool) -> None
     if others_tell:
         cluster.ship()
     assert cluster.found()[1] == [E1 + 2, E1 + 3, E1 + 4, E1 + 5, *((E2 + 1, E2 + 2) if others_tell else ())]
-    assert bool(search.find_restore_chain(repository(cluster.bucket), point_in_time.LATEST, "c").gap_reason) != others_tell
+    assert bool(search.find_restore_chain(make_repository(cluster.bucket), point_in_time.LATEST, "c").gap_reason) != others_tell
 
 
 def test_a_stream_that_may_not_be_listed_is_not_empty(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -117,20 +117,20 @@ def test_a_stream_that_may_not_be_listed_is_not_empty(monkeypatch: pytest.Monkey
     listing = cluster.bucket.list
 
     def refusing(prefix: str, after: str = "") -> ObjectListing:
-        if prefix.startswith(STREAMS):
+        if prefix.startswith(STREAMS_PREFIX):
             raise AccessDenied("s3:ListBucket: AccessDenied")
         return listing(prefix, after)
 
     monkeypatch.setattr(cluster.bucket, "list", refusing)
     newest = cluster.backups.find_newest_restorable("c")
     assert newest is not None and newest.age is None and "AccessDenied" in newest.stream_read_error
-    assert "AccessDenied" in search.find_restore_chain(repository(cluster.bucket), point_in_time.LATEST, "c").gap_reason
+    assert "AccessDenied" in search.find_restore_chain(make_repository(cluster.bucket), point_in_time.LATEST, "c").gap_reason
 
 
 def test_generations_of_older_versions_continue_the_one_before() -> None:
     keys = [
-        lineage_markers.build_marker_key(STREAMS, "c", began)
+        lineage_markers.build_marker_key(STREAMS_PREFIX, "c", began)
         for began in (LineageMarker(3, 0), LineageMarker(5, E1, parent_generation=2))
     ]
-    known = lineage_markers.parse_marker_keys(keys, STREAMS, "c")
+    known = lineage_markers.parse_marker_keys(keys, STREAMS_PREFIX, "c")
     assert [lineage_markers.find_lineage(generation, known) for generation in range(1, 7)] == [0, 0, 3, 3, 0, 0]

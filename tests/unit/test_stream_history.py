@@ -4,8 +4,8 @@ import time
 
 import pytest
 
-from tests.lab.stream import BACKUPS, STREAMS, node_backups, repository
-from tests.unit.streams import BEGAN, SETTINGS, Cluster, Written, backed_up_twice
+from tests.lab.stream import BACKUPS_PREFIX, STREAMS_PREFIX, make_node_backups, make_repository
+from tests.unit.streams import SETTINGS, START_TIME, Cluster, TimedTransaction, cluster_with_two_backups
 from zkboot.backup import catalogue, retention
 from zkboot.backup import manifest as manifests
 from zkboot.backup.manifest import DIFFERS_SUFFIX, MANIFEST_SUFFIX, VERIFIED_SUFFIX
@@ -31,13 +31,13 @@ def life(seed: int) -> Cluster:
 
 def found_at(cluster: Cluster, point: point_in_time.RestorePoint) -> tuple[list[int], str]:
     """The zxids of the history up to that moment, from the backup on, and the gap."""
-    found = search.find_restore_chain(repository(cluster.bucket), point, "c")
+    found = search.find_restore_chain(make_repository(cluster.bucket), point, "c")
     zxids = [found.manifest.last, *(record.zxid for record in point_in_time.read_chain_records(found))]
     assert zxids[-1] == found.last_zxid
     return zxids, found.gap_reason
 
 
-def tail(history: list[Written], length: int) -> list[int]:
+def tail(history: list[TimedTransaction], length: int) -> list[int]:
     return [one.zxid for one in history[-length:]]
 
 
@@ -60,7 +60,7 @@ def test_every_moment_is_found_exactly(seed: int) -> None:
 def test_one_damaged_segment_loses_nothing_and_a_gap_is_told(seed: int) -> None:
     cluster = life(seed)
     whole, _ = found_at(cluster, point_in_time.LATEST)
-    sent = list(segments.parse_segment_keys(cluster.bucket.written.items(), STREAMS, "c"))
+    sent = list(segments.parse_segment_keys(cluster.bucket.written.items(), STREAMS_PREFIX, "c"))
     needed = [zxid for zxid in whole[1:] if zxid & 0xFFFFFFFF > 1]
     lost = cluster.random.choice(needed)
     holding = [segment for segment in sent if segment.after_zxid < lost <= segment.last_zxid]
@@ -120,7 +120,7 @@ def test_a_stream_without_its_backup_leaves_the_newest_backup_alone() -> None:
     cluster = Cluster(3)
     cluster.write(5)
     cluster.back_up()
-    (first,) = catalogue.read_catalogue(cluster.bucket, BACKUPS).entries
+    (first,) = catalogue.read_catalogue(cluster.bucket, BACKUPS_PREFIX).entries
     cluster.write(20)
     cluster.back_up()
     cluster.ship()
@@ -128,12 +128,12 @@ def test_a_stream_without_its_backup_leaves_the_newest_backup_alone() -> None:
     cluster.generation, cluster.epoch, cluster.after = 2, 9, cluster.history[-1].zxid
     cluster.write(5)
     cluster.ship()
-    cluster.bucket.delete(f"{BACKUPS}{first.name}{MANIFEST_SUFFIX}")
+    cluster.bucket.delete(f"{BACKUPS_PREFIX}{first.name}{MANIFEST_SUFFIX}")
     with pytest.raises(search.NoBackupBeforeRestorePoint, match="no backup is left from which the stream"):
-        search.find_restore_chain(repository(cluster.bucket), point_in_time.LATEST, "c")
-    (second,) = catalogue.read_catalogue(cluster.bucket, BACKUPS).entries
-    cluster.bucket.put(f"{BACKUPS}{second.name}{VERIFIED_SUFFIX}", b"")
-    newest = node_backups(cluster.bucket, SETTINGS).find_newest_restorable("c")
+        search.find_restore_chain(make_repository(cluster.bucket), point_in_time.LATEST, "c")
+    (second,) = catalogue.read_catalogue(cluster.bucket, BACKUPS_PREFIX).entries
+    cluster.bucket.put(f"{BACKUPS_PREFIX}{second.name}{VERIFIED_SUFFIX}", b"")
+    newest = make_node_backups(cluster.bucket, SETTINGS).find_newest_restorable("c")
     assert newest and newest.name == second.name and not newest.streamed
 
 
@@ -147,18 +147,18 @@ def test_what_was_not_sent_yet_is_named_before_the_first_segment_too() -> None:
 
 
 def test_a_backup_gives_no_write_from_after_the_time_whatever_its_name_says() -> None:
-    cluster, _, second = backed_up_twice()
+    cluster, _, second = cluster_with_two_backups()
     before, last = cluster.history[-2:]
     cluster.put_backup(last.instant - 5, 1, last.zxid)  # the leader's clock is ahead
     assert found_at(cluster, point_in_time.RestorePoint("then", timestamp=last.instant))[0][-1] == before.zxid
-    cluster.bucket.delete_all(list(cluster.bucket.list(STREAMS).objects))
-    ended = manifests.start_time_from_name(second) + catalogue.load_manifest(cluster.bucket, BACKUPS, second).seconds
+    cluster.bucket.delete_all(list(cluster.bucket.list(STREAMS_PREFIX).objects))
+    ended = manifests.start_time_from_name(second) + catalogue.load_manifest(cluster.bucket, BACKUPS_PREFIX, second).seconds
     assert found_at(cluster, point_in_time.RestorePoint("then", timestamp=ended + 0.5))[0] == [cluster.history[4].zxid]
 
 
 @pytest.mark.parametrize("typed", ["2023-11-14 22:13:20 UTC", "2023-11-15T03:43:20+05:30", "20231114T221320Z", "1700000000"])
 def test_the_ways_to_write_a_time(typed: str) -> None:
-    assert restore_point_parser.parse_restore_point(typed).timestamp == BEGAN
+    assert restore_point_parser.parse_restore_point(typed).timestamp == START_TIME
 
 
 @pytest.mark.parametrize("typed", ["10m ago", "10m", "600s ago", "10 minutes ago"])
@@ -167,42 +167,42 @@ def test_the_ways_to_write_how_long_ago(typed: str) -> None:
 
 
 def test_the_future_is_refused() -> None:
-    cluster, _, _ = backed_up_twice()
+    cluster, _, _ = cluster_with_two_backups()
     local = time.strftime("%Y-%m-%d %H:%M", time.gmtime(time.time() + 3600))
     for typed, why in ((local, "in the future: it is 20"), ("2400000000000", "in the future"), ("0x1000000007", "later epoch")):
         with pytest.raises(UsageError, match=why):
-            find_best_chain(repository(cluster.bucket), restore_point_parser.parse_restore_point(typed), "c")
+            find_best_chain(make_repository(cluster.bucket), restore_point_parser.parse_restore_point(typed), "c")
 
 
 def test_a_backup_that_differed_gives_way_to_the_older_one_and_the_stream() -> None:
-    cluster, first, second = backed_up_twice()
-    bucket, backups = cluster.bucket, node_backups(cluster.bucket, SETTINGS)
-    bucket.put(f"{BACKUPS}{second}{DIFFERS_SUFFIX}", b"")
+    cluster, first, second = cluster_with_two_backups()
+    bucket, backups = cluster.bucket, make_node_backups(cluster.bucket, SETTINGS)
+    bucket.put(f"{BACKUPS_PREFIX}{second}{DIFFERS_SUFFIX}", b"")
     newest = backups.find_newest_restorable("c")
     assert newest and (newest.name, newest.zxid) == (first, cluster.history[-1].zxid)
-    assert find_best_chain(repository(bucket), point_in_time.LATEST, "c").entry.name == first
-    bucket.put(f"{BACKUPS}{first}{DIFFERS_SUFFIX}", b"")
+    assert find_best_chain(make_repository(bucket), point_in_time.LATEST, "c").entry.name == first
+    bucket.put(f"{BACKUPS_PREFIX}{first}{DIFFERS_SUFFIX}", b"")
     newest = backups.find_newest_restorable("c")
     assert newest and newest.age is None, "only an operator restores it"
-    assert find_best_chain(repository(bucket), point_in_time.LATEST, "c").entry.name == second
+    assert find_best_chain(make_repository(bucket), point_in_time.LATEST, "c").entry.name == second
 
 
 def test_a_backup_that_differed_replaces_nothing_and_its_copy_and_successor_are_doubted() -> None:
-    cluster, first, second = backed_up_twice()
-    bucket, copy = cluster.bucket, backed_up_twice()[0].bucket
-    bucket.put(f"{BACKUPS}{second}{DIFFERS_SUFFIX}", b"")
-    listed = catalogue.read_catalogue(bucket, BACKUPS)
+    cluster, first, second = cluster_with_two_backups()
+    bucket, copy = cluster.bucket, cluster_with_two_backups()[0].bucket
+    bucket.put(f"{BACKUPS_PREFIX}{second}{DIFFERS_SUFFIX}", b"")
+    listed = catalogue.read_catalogue(bucket, BACKUPS_PREFIX)
     assert first in retention.select_backups_to_keep(listed.entries, retention.RetentionRules(keep_count=1), listed.listed_at)
-    both = list(repository(bucket).iter_undamaged_backups(listed, "c"))[::-1]
-    bucket.delete_all(compaction.find_expired_segment_keys(bucket.list(STREAMS), STREAMS, 0, both, "c"))
+    both = list(make_repository(bucket).iter_undamaged_backups(listed, "c"))[::-1]
+    bucket.delete_all(compaction.find_expired_segment_keys(bucket.list(STREAMS_PREFIX), STREAMS_PREFIX, 0, both, "c"))
     assert found_at(cluster, point_in_time.LATEST) == (tail(cluster.history, 11), "")
-    backup_copies.copy_missing_backups(repository(bucket), repository(copy), "i-1", lambda: None, print)
-    assert search.find_restore_chain(repository(copy), point_in_time.LATEST, "c").entry.name == first
+    backup_copies.copy_missing_backups(make_repository(bucket), make_repository(copy), "i-1", lambda: None, print)
+    assert search.find_restore_chain(make_repository(copy), point_in_time.LATEST, "c").entry.name == first
     cluster.back_up()
     assert (
         schedule.seconds_drill_overdue(listed, 3600)
         < 0
-        <= schedule.seconds_drill_overdue(catalogue.read_catalogue(bucket, BACKUPS), 3600)
+        <= schedule.seconds_drill_overdue(catalogue.read_catalogue(bucket, BACKUPS_PREFIX), 3600)
     )
 
 
@@ -238,8 +238,8 @@ def test_a_zxid_behind_the_end_of_a_history_that_was_given_up_is_a_gap_only_with
 
 
 def test_the_earliest_backup_is_none_older_than_the_moment_needs_and_none_before_a_gap() -> None:
-    cluster, first, second = backed_up_twice()
-    there = repository(cluster.bucket)
+    cluster, first, second = cluster_with_two_backups()
+    there = make_repository(cluster.bucket)
     assert stream_coverage.find_longest_chain(there, "c").entry.name == first
     assert (
         stream_coverage.find_longest_chain(
@@ -247,7 +247,7 @@ def test_the_earliest_backup_is_none_older_than_the_moment_needs_and_none_before
         ).entry.name
         == second
     )
-    sent = segments.parse_segment_keys(cluster.bucket.written.items(), STREAMS, "c")
+    sent = segments.parse_segment_keys(cluster.bucket.written.items(), STREAMS_PREFIX, "c")
     cluster.bucket.delete_all(
         [segment.key for segment in sent if segment.after_zxid < cluster.history[5].zxid <= segment.last_zxid]
     )
@@ -262,7 +262,7 @@ def test_a_damaged_segment_that_was_written_at_that_very_time_is_a_gap() -> None
     history, bucket = cluster.history, cluster.bucket
     for begin in (5, 10, 15):
         cluster.put(1, history[begin - 1].zxid, history[begin : begin + 5])
-    _, damaged, _ = sorted(bucket.list(STREAMS).objects)
+    _, damaged, _ = sorted(bucket.list(STREAMS_PREFIX).objects)
     bucket.objects[damaged], bucket.written[damaged] = bucket.objects[damaged][:-20], history[14].instant + 2
     zxids, gap = found_at(cluster, point_in_time.RestorePoint("then", timestamp=bucket.written[damaged]))
     assert zxids[-1] == history[9].zxid and hex(history[14].zxid) in gap
@@ -276,13 +276,13 @@ def streamed_in_segments(count: int) -> Cluster:
     cluster.write(5 * count)
     for begin in range(5, 5 + 5 * count, 5):
         cluster.put(1, cluster.history[begin - 1].zxid, cluster.history[begin : begin + 5])
-    for key in cluster.bucket.list(STREAMS).objects:
+    for key in cluster.bucket.list(STREAMS_PREFIX).objects:
         cluster.bucket.written[key] = cluster.now + 2
     return cluster
 
 
 def damage_segment(cluster: Cluster, index: int) -> None:
-    key = sorted(cluster.bucket.list(STREAMS).objects)[index]
+    key = sorted(cluster.bucket.list(STREAMS_PREFIX).objects)[index]
     cluster.bucket.objects[key] = cluster.bucket.objects[key][:-20]
 
 

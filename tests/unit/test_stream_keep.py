@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.lab import zk_data
-from tests.lab.stream import STREAMS, Bucket, repository
+from tests.lab.stream import STREAMS_PREFIX, MemoryBucket, make_repository
 from zkboot.backup.catalogue import BackupEntry
 from zkboot.backup.manifest import Manifest, backup_name_at
 from zkboot.backup.retention import DAY_SECONDS
@@ -33,8 +33,10 @@ def backup(days: float, last: int, verified: bool, cluster_id: str = "c") -> tup
 def outdated(days: float, backups: list[tuple[BackupEntry, Manifest]], cluster_id: str = "c", own: str = "c") -> set[int]:
     """Return the days whose segments are deleted. Each day has one, and transaction 100 - N is the last one N days ago."""
     ensemble = ClusterIdentity(cluster_id, 1)
-    keys = {segments.build_segment_key(STREAMS, ensemble, 99 - day, 100 - day, 1): NOW - day * DAY_SECONDS for day in range(60)}
-    found = compaction.find_expired_segment_keys(ObjectListing(keys, NOW), STREAMS, days, backups, own)
+    keys = {
+        segments.build_segment_key(STREAMS_PREFIX, ensemble, 99 - day, 100 - day, 1): NOW - day * DAY_SECONDS for day in range(60)
+    }
+    found = compaction.find_expired_segment_keys(ObjectListing(keys, NOW), STREAMS_PREFIX, days, backups, own)
     return {round((NOW - keys[key]) / DAY_SECONDS) for key in found}
 
 
@@ -63,17 +65,19 @@ class Killed(Exception):
 def test_merging_changes_no_transaction_and_can_end_at_any_moment(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(compaction, "MERGED_SEGMENT_BYTES", 2000)
     random.seed(5)
-    bucket = Bucket()
+    bucket = MemoryBucket()
     for server in (1, 2, 3):
         after = E1
         while after < E1 + 300:
             last = min(after + random.randrange(9), E1 + 300)
             if not E1 + 100 <= after < E1 + 120:  # a gap
-                records = map(zk_data.record, range(after + 1, last + 1))
-                bucket.put(segments.build_segment_key(STREAMS, ENSEMBLE, after, last, server), segments.encode_segment(records))
+                records = map(zk_data.pack_log_entry, range(after + 1, last + 1))
+                bucket.put(
+                    segments.build_segment_key(STREAMS_PREFIX, ENSEMBLE, after, last, server), segments.encode_segment(records)
+                )
             after = last
-    spanning = segments.build_segment_key(STREAMS, ENSEMBLE, E1 + 300, 2 * E1 + 1, 1)
-    bucket.put(spanning, segments.encode_segment([zk_data.record(2 * E1 + 1)]))
+    spanning = segments.build_segment_key(STREAMS_PREFIX, ENSEMBLE, E1 + 300, 2 * E1 + 1, 1)
+    bucket.put(spanning, segments.encode_segment([zk_data.pack_log_entry(2 * E1 + 1)]))
     before = held(bucket)
     assert len(before) < 300
     bucket.written = dict.fromkeys(bucket.written, time.time() - 2 * compaction.MERGE_AFTER_SECONDS)
@@ -88,7 +92,7 @@ def test_merging_changes_no_transaction_and_can_end_at_any_moment(monkeypatch: p
     said: list[str] = []
     for _ in range(30):
         try:
-            compaction.merge_small_segments(repository(bucket), "c", confirm, said.append)
+            compaction.merge_small_segments(make_repository(bucket), "c", confirm, said.append)
         except Killed:
             assert held(bucket) == before
     assert held(bucket) == before and spanning in bucket.objects
@@ -97,28 +101,28 @@ def test_merging_changes_no_transaction_and_can_end_at_any_moment(monkeypatch: p
 
 
 def test_a_reader_finds_everything_although_its_segments_are_merged_meanwhile() -> None:
-    bucket = Bucket()
+    bucket = MemoryBucket()
     for after in range(E1, E1 + 40, 10):
-        records = map(zk_data.record, range(after + 1, after + 11))
-        bucket.put(segments.build_segment_key(STREAMS, ENSEMBLE, after, after + 10, 1), segments.encode_segment(records))
+        records = map(zk_data.pack_log_entry, range(after + 1, after + 11))
+        bucket.put(segments.build_segment_key(STREAMS_PREFIX, ENSEMBLE, after, after + 10, 1), segments.encode_segment(records))
     bucket.written = dict.fromkeys(bucket.written, time.time() - 2 * compaction.MERGE_AFTER_SECONDS)
 
     def listed() -> list[Segment]:
-        return list(segments.parse_segment_keys(bucket.list(STREAMS).objects.items(), STREAMS, "c"))
+        return list(segments.parse_segment_keys(bucket.list(STREAMS_PREFIX).objects.items(), STREAMS_PREFIX, "c"))
 
     before = listed()
     for_all, for_one, for_instant = (Stream(bucket, before, listed) for _ in range(3))
     instant = for_instant.read_timestamp(E1 + 15)
-    compaction.merge_small_segments(repository(bucket), "c", lambda: None, lambda text: None)
+    compaction.merge_small_segments(make_repository(bucket), "c", lambda: None, lambda text: None)
     assert not set(before) & set(listed()), "all were merged"
     assert [record.zxid for record in for_all.read_records([Span(E1, E1 + 40)])] == list(range(E1 + 1, E1 + 41))
     assert [record.zxid for record in for_one.read_segment(before[1])] == list(range(E1 + 11, E1 + 21))
     assert instant is not None and for_instant.read_timestamp(E1 + 15) == instant
 
 
-def held(bucket: Bucket) -> set[int]:
+def held(bucket: MemoryBucket) -> set[int]:
     """Return the transactions of the first epoch that the reader of the stream finds."""
-    listing = bucket.list(STREAMS)
-    stream = Stream(bucket, segments.parse_segment_keys(listing.objects.items(), STREAMS, "c"))
+    listing = bucket.list(STREAMS_PREFIX)
+    stream = Stream(bucket, segments.parse_segment_keys(listing.objects.items(), STREAMS_PREFIX, "c"))
     parts = compaction.find_contiguous_spans(sorted(s for s in stream.segments if compaction.is_within_epoch(s)))
     return {record.zxid for part in parts if part.after_zxid < part.last_zxid for record in stream.read_records([Span(*part)])}

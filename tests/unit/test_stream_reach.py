@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from tests.lab.stream import repository
-from tests.unit.backups import manifest_of
+from tests.lab.stream import make_repository
+from tests.unit.backups import make_manifest
 from zkboot.backup import age_file
 from zkboot.backup.manifest import (
     MANIFEST_SUFFIX,
@@ -55,7 +55,7 @@ class Bucket:
     def add_backup(self, age: float, cluster_id: str = ORDERS.cluster_id, had_quorum: bool = True) -> None:
         """Add a verified backup that ends with transaction 10."""
         facts = {"first": 1, "last": 10, "largest": 1, "size": 0, "sha256": "0" * 64, "pieces": ()}
-        made = manifest_of({**facts, "files": (TarballFile("version-2/snapshot.1", 1, "0" * 64),)})
+        made = make_manifest({**facts, "files": (TarballFile("version-2/snapshot.1", 1, "0" * 64),)})
         name = backup_name_at(NOW - age)
         whose = made._replace(name=name, cluster="orders", cluster_id=cluster_id, generation=ORDERS.generation)
         self.contents[f"backups/orders/{name}{MANIFEST_SUFFIX}"] = serialize_manifest(whose._replace(had_quorum=had_quorum))
@@ -87,7 +87,7 @@ class Bucket:
     ],
 )
 def test_how_far_it_goes_on(written: list[tuple[int, int, int, float]], expected: StreamExtent, gap: str) -> None:
-    found = stream_continuity.read_stream_extent(repository(Bucket(*written), "backups/orders/"), ORDERS, 10)
+    found = stream_continuity.read_stream_extent(make_repository(Bucket(*written), "backups/orders/"), ORDERS, 10)
     assert (found, found.gap_reason) == (expected, gap)
 
 
@@ -96,7 +96,7 @@ def test_the_volume_after_a_backup_is_that_of_its_unpacked_segments(count: int) 
     bucket = Bucket(*((after, after + 1, 1, 60.0) for after in range(10, 10 + count)))
     bucket.contents = dict.fromkeys(bucket.objects, segments.encode_segment([bytes(1000)]))
     bucket.add_backup(7200)
-    backups = repository(bucket, "backups/orders/")
+    backups = make_repository(bucket, "backups/orders/")
     assert stream_continuity.estimate_stream_bytes(backups, backups.read_manifest(backup_name_at(NOW - 7200))) == pytest.approx(
         count * 1000, rel=0.05
     )
@@ -106,10 +106,12 @@ def test_the_segments_of_a_week_are_not_listed() -> None:
     """Only if none leads on from the backup, which may then be in one that is longer than all others."""
     week = [(at, at + 10, 1, 60.0) for at in range(0, 1_000_000, 10)]
     bucket = Bucket(*week)
-    assert stream_continuity.read_stream_extent(repository(bucket, "backups/orders/"), ORDERS, 900_000).last_zxid == 1_000_000
+    assert (
+        stream_continuity.read_stream_extent(make_repository(bucket, "backups/orders/"), ORDERS, 900_000).last_zxid == 1_000_000
+    )
     assert bucket.listed == (1_000_000 - 900_000 + MAX_SEGMENT_TRANSACTIONS) // 10
     merged = Bucket((0, 900_010, 1, 60.0), (900_010, 900_020, 1, 50.0))
-    assert stream_continuity.read_stream_extent(repository(merged, "backups/orders/"), ORDERS, 900_000).last_zxid == 900_020
+    assert stream_continuity.read_stream_extent(make_repository(merged, "backups/orders/"), ORDERS, 900_000).last_zxid == 900_020
 
 
 @pytest.mark.parametrize(
@@ -164,7 +166,9 @@ def test_a_gap_in_the_second_bucket_makes_one_due_too(tmp_path: Path) -> None:
 def test_the_list_of_backups_says_how_far_the_stream_goes_on() -> None:
     bucket: Any = Bucket((5, 20, 1, 9.0))
     bucket.add_backup(7200)
-    listed = backup_listing.read_listing(repository(bucket, "backups/orders/"))._replace(stream_coverage=StreamExtent(20, 9.0))
+    listed = backup_listing.read_listing(make_repository(bucket, "backups/orders/"))._replace(
+        stream_coverage=StreamExtent(20, 9.0)
+    )
     assert backup_listing.format_listing_as_text(listed).endswith(
         "\nthe stream goes on from the newest verified one to 0x14, 9.0 s ago"
     )
@@ -180,7 +184,7 @@ def test_the_list_does_not_look_for_the_stream_of_an_import() -> None:
     bucket: Any = Bucket((5, 20, 1, 9.0))
     bucket.add_backup(7200)
     bucket.add_backup(3600, "another ZooKeeper's", had_quorum=False)
-    listed = backup_listing.read_listing(repository(bucket, "backups/orders/"))
+    listed = backup_listing.read_listing(make_repository(bucket, "backups/orders/"))
     settings = Settings("orders", Aws("b"), backup=Backup(prefix="backups/orders/", bucket="b"))
     listed = listed._replace(
         stream_coverage=stream_continuity.find_extent_after_newest_backup(

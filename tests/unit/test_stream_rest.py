@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 
 from tests.lab import zk_data
-from tests.lab.stream import BACKUPS, STREAMS, node_backups
-from tests.unit.streams import SETTINGS, backed_up_twice
+from tests.lab.stream import BACKUPS_PREFIX, STREAMS_PREFIX, make_node_backups
+from tests.unit.streams import SETTINGS, cluster_with_two_backups
 from zkboot.model import ClusterIdentity
 from zkboot.settings.keys import Node
 from zkboot.stream import log_shipping
@@ -16,24 +16,28 @@ E1, SEEDED = 1 << 32, 70_000 << 32
 
 
 def test_the_rest_of_a_log_counts_only_for_those_who_name_its_transaction(tmp_path: Path) -> None:
-    bucket = backed_up_twice()[0].bucket
+    bucket = cluster_with_two_backups()[0].bucket
     zk_data.write_log(tmp_path / "version-2", range(E1 + 1, E1 + 21))
-    backups = node_backups(bucket, SETTINGS._replace(node=Node(data_dir=str(tmp_path), data_log_dir=str(tmp_path))))
+    backups = make_node_backups(bucket, SETTINGS._replace(node=Node(data_dir=str(tmp_path), data_log_dir=str(tmp_path))))
     before = set(bucket.objects)
     assert backups.find_restorable_ending_at("c", E1 + 20) is None
     backups.upload_log_tail(ClusterIdentity("c", 1), 2, E1 + 20)
-    assert set(bucket.objects) - before == {f"{STREAMS}c/00000001/{E1 + 15:016x}-{E1 + 20:016x}-2.gz.rest"}
+    assert set(bucket.objects) - before == {f"{STREAMS_PREFIX}c/00000001/{E1 + 15:016x}-{E1 + 20:016x}-2.gz.rest"}
     newest = backups.find_newest_restorable("c")
     assert newest and newest.zxid == E1 + 15
     for zxid in (E1 + 10, E1 + 18, E1 + 20):
         found = backups.find_restorable_ending_at("c", zxid)
-        assert found and found.zxid == zxid and backups.describe_backup(BACKUPS + found.source_name) == found._replace(age=0.0)
+        assert (
+            found
+            and found.zxid == zxid
+            and backups.describe_backup(BACKUPS_PREFIX + found.source_name) == found._replace(age=0.0)
+        )
     assert backups.find_restorable_ending_at("c", E1 + 21) is None
 
 
 @pytest.mark.parametrize("kept", [12, 15, 18], ids=["left some out", "has the same", "has more"])
 def test_a_seed_sends_what_the_former_stream_lacks_and_hardly_more(tmp_path: Path, kept: int) -> None:
-    bucket = backed_up_twice()[0].bucket
+    bucket = cluster_with_two_backups()[0].bucket
     zk_data.write_log(tmp_path, range(E1 + 1, E1 + kept + 1))
     zk_data.write_log(tmp_path, [SEEDED + 1])
     zk_data.write_snapshot(tmp_path, SEEDED + 1)  # a leader writes one before it serves
@@ -41,7 +45,7 @@ def test_a_seed_sends_what_the_former_stream_lacks_and_hardly_more(tmp_path: Pat
     zk_data.write_log(tmp_path, [served])
     tail = CommittedLogReader(str(tmp_path), str(tmp_path), 0, 1000)
     log_shipping.seek_to_first_unsent(
-        tail, lambda *asked: sorted(bucket.list(*asked).objects.items()), STREAMS, ClusterIdentity("c", 2)
+        tail, lambda *asked: sorted(bucket.list(*asked).objects.items()), STREAMS_PREFIX, ClusterIdentity("c", 2)
     )
     batch, both = tail.read_batch(served), E1 + min(kept, 15)
     assert batch and both - 6 < batch.after_zxid <= both and batch.last_zxid == served

@@ -40,7 +40,7 @@ def test_a_chain_reaches_as_far_as_there_is_no_gap() -> None:
 
 
 def test_a_segment_gives_back_its_records_and_any_damage_is_found() -> None:
-    written = [zk_data.record(zxid) for zxid in (0x100000001, 0x100000002)]
+    written = [zk_data.pack_log_entry(zxid) for zxid in (0x100000001, 0x100000002)]
     content = segments.encode_segment(written)
     found = list(segments.decode_records(content, "k"))
     assert [record.zxid for record in found] == [0x100000001, 0x100000002]

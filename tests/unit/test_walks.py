@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from tests.lab.zk_data import LARGE_TREE, large_tree, write_epochs, write_log, write_snapshot
+from tests.lab.zk_data import LARGE_TREE_ZNODES, large_tree, write_epochs, write_log, write_snapshot
 from zkboot.errors import UnknownFact
 from zkboot.zookeeper.data import folder_contents, snapshot_verifier
 from zkboot.zookeeper.file_formats import data_files
@@ -55,7 +55,7 @@ def decay(path, monkeypatch):
 
 def test_it_is_walked_once_also_by_several_processes_and_after_a_move(tmp_path, snapshot, reader, walked):
     first = reader().read()
-    assert (first.zxid, first.snapshot.nodes) == (E1 + 4, LARGE_TREE)
+    assert (first.zxid, first.snapshot.nodes) == (E1 + 4, LARGE_TREE_ZNODES)
     assert reader().read() == reader(lambda: True).read() == first
     (tmp_path / "data").rename(tmp_path / "archived")
     assert reader(folder="archived").read() == first

@@ -1,11 +1,11 @@
 """The lines of servers. A new server listens on the ports in the settings, and a present member keeps its ports."""
 
-from tests.lab.situation import CONFIGURATION, SERVERS, SERVING
+from tests.lab.sample_cycle import CONFIGURATION, SERVERS, SERVING_OBSERVATION
 from zkboot.model import Limits, Ports, Role, Server
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.start_configuration import with_self_as_observer
 
-WORDS = ClusterView(SERVING._replace(limits=Limits(ports=Ports(12181, 12888, 13888))))
+WORDS = ClusterView(SERVING_OBSERVATION._replace(limits=Limits(ports=Ports(12181, 12888, 13888))))
 
 
 def test_a_new_server_listens_at_the_ports_of_the_settings() -> None:

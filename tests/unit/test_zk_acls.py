@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab.zk_data import LOG_HEADER, WHOLE, record, text, tree, write_snapshot, znode
+from tests.lab.zk_data import LOG_HEADER, VALID_ZNODES, pack_log_entry, pack_string, pack_tree, pack_znode, write_snapshot
 from zkboot.backup import file_selection
 from zkboot.errors import DamagedData
 from zkboot.zookeeper.data import acl_repair, folder_contents
@@ -15,18 +15,18 @@ from zkboot.zookeeper.file_formats.transactions import CREATE, SET_ACL, SET_DATA
 
 LARGEST = 2_000_000
 OWNER = (Acl(31, "digest", "ann:hash"),)
-LIST = struct.pack(">ii", 1, 31) + text("digest") + text("ann:hash")
+LIST = struct.pack(">ii", 1, 31) + pack_string("digest") + pack_string("ann:hash")
 ZERO = bytes(4)
 TRANSACTIONS = {
-    "create": (CREATE, text("/lacks") + ZERO + LIST + b"\0" + ZERO),
-    "set acl": (SET_ACL, text("/lacks") + LIST + ZERO),
-    "set data": (SET_DATA, text("/lacks") + ZERO + ZERO),
+    "create": (CREATE, pack_string("/lacks") + ZERO + LIST + b"\0" + ZERO),
+    "set acl": (SET_ACL, pack_string("/lacks") + LIST + ZERO),
+    "set data": (SET_DATA, pack_string("/lacks") + ZERO + ZERO),
 }
-LACKING = tree(*WHOLE, znode("/lacks", acls=77))
+LACKING = pack_tree(*VALID_ZNODES, pack_znode("/lacks", acls=77))
 
 
 def write_transactions(folder: Path, names: list[str], first: int = 1) -> None:
-    records = (record(zxid, TRANSACTIONS[name][1], TRANSACTIONS[name][0]) for zxid, name in enumerate(names, first))
+    records = (pack_log_entry(zxid, TRANSACTIONS[name][1], TRANSACTIONS[name][0]) for zxid, name in enumerate(names, first))
     (folder / f"log.{first:x}").write_bytes(LOG_HEADER + b"".join(records))
 
 
@@ -70,7 +70,7 @@ def test_the_snapshot_of_a_start_and_of_a_backup(
 @pytest.mark.parametrize("suffix", ["", ".gz", ".snappy"])
 @pytest.mark.parametrize("version", ["3.4", "3.6", "3.9"])
 def test_completing_changes_nothing_but_the_lists(tmp_path: Path, version: str, suffix: str) -> None:
-    content = tree(*WHOLE, znode("/large", bytes(range(256)) * 5000), znode("/lacks", acls=77))
+    content = pack_tree(*VALID_ZNODES, pack_znode("/large", bytes(range(256)) * 5000), pack_znode("/lacks", acls=77))
     plain = write_snapshot(tmp_path / "version-2", 1, version=version, content=content)
     path, written = plain.with_name(plain.name + suffix), plain.read_bytes()
     plain.unlink()
@@ -91,8 +91,8 @@ def test_completing_changes_nothing_but_the_lists(tmp_path: Path, version: str, 
 )
 def test_a_created_znode_gets_its_true_list(tmp_path: Path, shared: bool, expected: acl_repair.AclList) -> None:
     """An exported folder may go to a ZooKeeper before 3.9.4, which ignores a replayed `create` of a znode that it has."""
-    ruined = [znode("/ruined", acls=77)] if shared else []
-    path = write_snapshot(tmp_path / "version-2", 0, content=tree(*WHOLE, znode("/lacks", acls=77), *ruined))
+    ruined = [pack_znode("/ruined", acls=77)] if shared else []
+    path = write_snapshot(tmp_path / "version-2", 0, content=pack_tree(*VALID_ZNODES, pack_znode("/lacks", acls=77), *ruined))
     write_transactions(path.parent, ["create"])
     prepare_load(tmp_path)
     assert read_znodes(path)["/lacks"].acl == expected
@@ -109,9 +109,9 @@ def test_a_snapshot_that_went_bad_gets_no_new_seal(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("number", [1, -1, 77], ids=["another list", "open to all", "no list"])
 def test_a_loaded_znode_with_another_acl_than_the_files_is_found(tmp_path: Path, number: int) -> None:
-    first = write_snapshot(tmp_path, 0, content=tree(*WHOLE, znode("/lacks")))
+    first = write_snapshot(tmp_path, 0, content=pack_tree(*VALID_ZNODES, pack_znode("/lacks")))
     write_transactions(tmp_path, ["set acl"])
-    loaded = write_snapshot(tmp_path, 1, content=tree(*WHOLE, znode("/lacks", acls=number)))
+    loaded = write_snapshot(tmp_path, 1, content=pack_tree(*VALID_ZNODES, pack_znode("/lacks", acls=number)))
     expected = acl_repair.compute_expected_acls(data_files.DataFile(0, str(first)), str(tmp_path), 1)
     assert acl_repair.verify_loaded_acls(str(loaded), expected) == acl_repair.AclProblems(
         lost_paths=[], mismatched_paths=["/lacks"]

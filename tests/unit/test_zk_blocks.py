@@ -30,7 +30,7 @@ CHANGES = {
 
 
 def block_of(*logged: Transaction) -> log_blocks.LogBlock:
-    (block,), _ = log_blocks.parse_blocks(b"".join(jute.records(FIRST, logged)), 0)
+    (block,), _ = log_blocks.parse_blocks(b"".join(jute.pack_log_entries(FIRST, logged)), 0)
     return block
 
 
@@ -48,12 +48,12 @@ def test_both_readers_tell_a_change(change: Transaction, step: tuple, owner: int
 
 
 def test_a_refused_multi_changes_nothing() -> None:
-    block = block_of(jute.multi(jute.create("/a"), jute.refused()))
+    block = block_of(jute.multi(jute.create("/a"), jute.error_transaction()))
     assert not list(block.iter_operations()) and not transactions.decode_effect(next(block.iter_records()), "a log").changes
 
 
 def test_a_session_ends_after_its_znodes() -> None:
-    block = block_of(jute.open_session(8), jute.refused(), jute.close_session(8, "/x", "/y"), jute.close_session(9))
+    block = block_of(jute.open_session(8), jute.error_transaction(), jute.close_session(8, "/x", "/y"), jute.close_session(9))
     assert [step[:3] for step in block.iter_operations()] == [
         (8, CREATE_SESSION, b""),
         (8, DELETE, b"/x"),
@@ -61,11 +61,11 @@ def test_a_session_ends_after_its_znodes() -> None:
         (8, CLOSE_SESSION, b""),
         (9, CLOSE_SESSION, b""),
     ]
-    assert [block.timestamp_at(place) for place in (0, 3)] == [jute.BEGAN + 5, jute.BEGAN + 8]
+    assert [block.timestamp_at(place) for place in (0, 3)] == [jute.START_TIME + 5, jute.START_TIME + 8]
 
 
 def test_only_a_write_makes_a_new_backup_necessary() -> None:
-    quiet = jute.open_session(8), jute.refused(), jute.close_session(8)
+    quiet = jute.open_session(8), jute.error_transaction(), jute.close_session(8)
     writes = jute.close_session(9, "/x"), jute.set_data("/a", b"")
     assert [record.changes_tree for record in block_of(*quiet, *writes).iter_records()] == [False] * 3 + [True] * 2
 

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab.zk_data import tree, write_log, write_snapshot, znode
+from tests.lab.zk_data import pack_tree, pack_znode, write_log, write_snapshot
 from zkboot.backup import file_selection
 from zkboot.settings.keys import Aws, Node, Settings
 from zkboot.zookeeper.data import folder_contents, suspect_snapshots
@@ -92,11 +92,11 @@ def test_a_doubtful_snapshot_is_used_if_the_older_one_is_damaged(tmp_path: Path)
 )
 def test_an_only_voter_keeps_its_snapshots(tmp_path: Path, roles: list[str], version: int, first: int) -> None:
     lines = [f"server.{number}=10.0.0.{number}:2888:3888:{role};2181" for number, role in enumerate(roles, 1)]
-    config = znode("/zookeeper/config", "\n".join([*lines, f"version={version:x}"]).encode())
+    config = pack_znode("/zookeeper/config", "\n".join([*lines, f"version={version:x}"]).encode())
     folder = tmp_path / "version-2"
     write_snapshot(folder, E1)
     write_log(folder, TWICE)
-    write_snapshot(folder, E1 + 3, content=tree(znode(""), znode("/zookeeper"), config))
+    write_snapshot(folder, E1 + 3, content=pack_tree(pack_znode(""), pack_znode("/zookeeper"), config))
     with file_selection.open_consistent_files(
         file_selection.DataFolders(str(folder), str(folder), LARGEST), E1 + 3, skip_suspect_snapshots=True
     ) as found:

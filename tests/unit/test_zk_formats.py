@@ -13,14 +13,14 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from tests.lab.zk_data import (
-    UNLOADABLE,
-    WHOLE,
-    record,
-    tree,
+    UNLOADABLE_TREES,
+    VALID_ZNODES,
+    pack_log_entry,
+    pack_tree,
+    pack_znode,
     write_epochs,
     write_log,
     write_snapshot,
-    znode,
 )
 from zkboot.backup import file_selection
 from zkboot.errors import DamagedData, UnknownFact
@@ -58,7 +58,7 @@ def test_what_a_server_writes_while_its_log_is_read_is_no_damage(tmp_path: Path)
         if later:
             with open(path, "r+b") as log:
                 log.seek(end)
-                log.write(b"".join(record(zxid) for zxid in later))
+                log.write(b"".join(pack_log_entry(zxid) for zxid in later))
             later.clear()
 
     read_records = data_files.read_records
@@ -111,7 +111,7 @@ def test_a_whole_record_that_is_longer_than_a_server_reads_is_no_damage(tmp_path
     folder = tmp_path / "version-2"
     write_snapshot(folder, 0)
     path = write_log(folder, [E1 + 1])
-    longer = record(E1 + 2, bytes(LARGEST))
+    longer = pack_log_entry(E1 + 2, bytes(LARGEST))
     path.write_bytes(path.read_bytes().rstrip(b"\0") + longer + bytes(1000))
     with pytest.raises(UnknownFact, match=rf"{path}, offset \d+: a record of 2000032 bytes .*_maxbuffer to 1000016 or more"):
         read(tmp_path)
@@ -163,9 +163,9 @@ def test_no_cut_snapshot_passes_but_where_an_older_version_ends(tmp_path: Path) 
                 data_files.verify_snapshot_file(str(path))
 
 
-@pytest.mark.parametrize("words", UNLOADABLE)
+@pytest.mark.parametrize("words", UNLOADABLE_TREES)
 def test_a_right_checksum_over_a_tree_that_no_server_loads_is_damage(tmp_path: Path, words: str) -> None:
-    path = write_snapshot(tmp_path, E1 + 5, content=UNLOADABLE[words])
+    path = write_snapshot(tmp_path, E1 + 5, content=UNLOADABLE_TREES[words])
     with pytest.raises(DamagedData, match=rf"{path}, offset \d+: {words}"):
         data_files.verify_snapshot_file(str(path))
 
@@ -174,11 +174,11 @@ def test_a_right_checksum_over_a_tree_that_no_server_loads_is_damage(tmp_path: P
 @settings(max_examples=100, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow])
 def test_znodes_are_found_wherever_a_piece_of_the_file_ends(tmp_path: Path, data: st.DataObject) -> None:
     sizes = data.draw(st.lists(st.integers(-1, 70), max_size=12))
-    many = [znode(f"/made/{n}", None if size < 0 else bytes(size)) for n, size in enumerate(sizes)]
-    path = write_snapshot(tmp_path, 5, content=tree(*WHOLE, *many, znode("/later"), znode("/later/x")))
+    many = [pack_znode(f"/made/{n}", None if size < 0 else bytes(size)) for n, size in enumerate(sizes)]
+    path = write_snapshot(tmp_path, 5, content=pack_tree(*VALID_ZNODES, *many, pack_znode("/later"), pack_znode("/later/x")))
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(snapshot_parser, "CHUNK_BYTES", data.draw(st.integers(1, 300)))
-        assert data_files.verify_snapshot_file(str(path)).znode_count == len(WHOLE) + len(many) + 2
+        assert data_files.verify_snapshot_file(str(path)).znode_count == len(VALID_ZNODES) + len(many) + 2
 
 
 def test_a_cut_compressed_snapshot_is_damaged(tmp_path: Path) -> None:
@@ -258,7 +258,7 @@ def test_transactions_seen_twice_are_no_damage(tmp_path: Path) -> None:
     assert (read(tmp_path).zxid, read(tmp_path).damage) == (E2 + 3, "")
 
 
-@pytest.mark.parametrize("content", [b"", UNLOADABLE[r"the length \d+ is wrong"]], ids=["checksum", "tree"])
+@pytest.mark.parametrize("content", [b"", UNLOADABLE_TREES[r"the length \d+ is wrong"]], ids=["checksum", "tree"])
 def test_a_damaged_newest_snapshot_falls_back_to_an_older_one(tmp_path: Path, content: bytes) -> None:
     folder = made(tmp_path)
     path = write_snapshot(folder, E1 + 7, E1 + 8, content=content)
@@ -329,12 +329,12 @@ def test_what_was_read_before_the_damage_is_said(tmp_path: Path) -> None:
 def test_damage_that_stays_is_told_however_much_is_written_since(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     log = made(tmp_path) / f"log.{E2 + 1:x}"
     content = log.read_bytes().rstrip(b"\0")
-    last = record(E2 + 3)
+    last = pack_log_entry(E2 + 3)
     written = [content[:-9] + last]  # half a record, then the whole record: a server continues like this after a full disk
     read_log = txnlog.read_log
 
     def read_while_written(path: str, *rest: Any) -> Iterator[data_files.LogEntry]:
-        written.append(written[-1] + record(E2 + 9))
+        written.append(written[-1] + pack_log_entry(E2 + 9))
         log.write_bytes(written[-1])
         return read_log(path, *rest)
 
@@ -347,7 +347,7 @@ def test_a_log_that_grows_is_not_read_from_its_beginning_again(tmp_path: Path) -
     reader = folder_contents.DataFolderReader(str(tmp_path), str(tmp_path), LARGEST)
     assert reader.read_contents().zxid == E2 + 3
     content = log.read_bytes().rstrip(b"\0")
-    log.write_bytes(content[:20] + b"damage" + content[26:] + record(E2 + 4))
+    log.write_bytes(content[:20] + b"damage" + content[26:] + pack_log_entry(E2 + 4))
     assert (reader.read_contents().zxid, reader.read_contents().damage) == (E2 + 4, "")
     assert "log.200000001, offset 16: " in read(tmp_path).damage, "whoever comes new reads it all"
 

@@ -4,13 +4,13 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab.zk_data import LOG_HEADER, record, write_snapshot
+from tests.lab.zk_data import LOG_HEADER, pack_log_entry, write_snapshot
 from zkboot.errors import UnknownFact
 from zkboot.zookeeper.data import folder_contents
 from zkboot.zookeeper.file_formats import data_files, txnlog
 
 E1, LARGEST = 1 << 32, 5000
-RECORDS = [record(E1 + number, b"x" * 1000) for number in range(1, 201)]
+RECORDS = [pack_log_entry(E1 + number, b"x" * 1000) for number in range(1, 201)]
 FAULTS = {
     "none": lambda at: RECORDS[at:],
     "a gap": lambda at: RECORDS[at + 1 :],
@@ -19,8 +19,8 @@ FAULTS = {
     "an unfinished end": lambda at: [RECORDS[at][:100]],
     "a tear": lambda at: [RECORDS[at][:100], *RECORDS[at - 3 :]],
     "zeros": lambda at: [bytes(100), *RECORDS[at:]],
-    "too long": lambda at: [record(E1 + at + 1, bytes(LARGEST)), *RECORDS[at + 1 :]],
-    "a new epoch": lambda at: [record(2 * E1 + number, bytes(1000)) for number in range(1, 99)],
+    "too long": lambda at: [pack_log_entry(E1 + at + 1, bytes(LARGEST)), *RECORDS[at + 1 :]],
+    "a new epoch": lambda at: [pack_log_entry(2 * E1 + number, bytes(1000)) for number in range(1, 99)],
 }
 
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab.zk_data import own, tree, write_snapshot, znode
+from tests.lab.zk_data import default_znodes, pack_tree, pack_znode, write_snapshot
 from tests.unit import jute
 from zkboot.zookeeper.data import startup_digest_check
 
@@ -27,7 +27,7 @@ def test_only_a_difference_that_is_repeated_after_the_last_match_counts(tmp_path
 
 def digest_in(charset: str) -> int:
     """Return what the znode NAME of the snapshot adds to the digest of a JVM with that charset."""
-    stat = struct.pack(">qqqqqiiiq", 1, 1, 1, jute.BEGAN * 1000, jute.BEGAN * 1000, 0, 0, 0, 0)
+    stat = struct.pack(">qqqqqiiiq", 1, 1, 1, jute.START_TIME * 1000, jute.START_TIME * 1000, 0, 0, 0, 0)
     return zlib.crc32(NAME.encode(charset, "replace") + b"data" + stat)
 
 
@@ -36,7 +36,7 @@ BY_CHARSET = digest_in("ascii") - digest_in("utf-8")
 
 def load(data: Path, difference: int) -> None:
     """Write the files of a server whose digest is off by so much for two transactions. The third changes the znode NAME."""
-    write_snapshot(data / "version-2", E1, content=tree(*own(b""), znode(NAME, b"data")))
+    write_snapshot(data / "version-2", E1, content=pack_tree(*default_znodes(b""), pack_znode(NAME, b"data")))
     writes = {100: jute.set_data("/made", b"one"), 200: jute.set_data("/made", b"two"), 300: jute.set_data(NAME, b"later")}
     logged = (write._replace(body=write.body + struct.pack(">iq", 2, digest)) for digest, write in writes.items())
     jute.write_log(data / "version-2", E1 + 1, *logged)

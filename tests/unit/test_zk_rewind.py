@@ -43,7 +43,7 @@ def set_aside(node: Node, name: str, *logged: jute.Transaction) -> Path:
 
 def rewound(node: Node) -> tuple[str, list[int], list[str], dict[str, int]]:
     """Write the log. Returns the message, the ended sessions, the deleted znodes, and each parent's new counter."""
-    message = session_reset.write_reset_log(node, LARGEST, EPOCH, jute.BEGAN, skip_sequence_numbers=True)
+    message = session_reset.write_reset_log(node, LARGEST, EPOCH, jute.START_TIME, skip_sequence_numbers=True)
     records = list(txnlog.read_log(f"{node.log_dir}/version-2/log.{(EPOCH << 32) + 1:x}", LARGEST))
     headers = map(transactions.decode_header, records)
     changes = [change for record in records for change in transactions.decode_effect(record, "the log").changes]

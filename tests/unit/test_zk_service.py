@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.programs import program
+from tests.unit.programs import write_shell_script
 from zkboot.errors import UnknownFact
 from zkboot.settings.keys import Aws, Node, Settings
 from zkboot.zookeeper.process import server_service
@@ -18,7 +18,7 @@ def server(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[server_s
     for folder in ("lib", "data", "bin"):
         (tmp_path / folder).mkdir()
     (tmp_path / "lib/zookeeper.jar").touch()
-    program(tmp_path / "bin/java", "exec sleep 600")
+    write_shell_script(tmp_path / "bin/java", "exec sleep 600")
     monkeypatch.setenv("PATH", f"{tmp_path}/bin:{os.environ['PATH']}")
     settings = Settings("test", Aws("bucket"))
     folders = {"run_dir": f"{tmp_path}/run", "state_dir": f"{tmp_path}/state", "data_dir": f"{tmp_path}/data"}
@@ -32,7 +32,7 @@ def test_a_server_that_is_being_started_is_not_taken_for_a_stopped_one(
 ) -> None:
     """zkboot is killed before the server's pid file exists."""
     os.mkfifo(tmp_path / "held")
-    program(tmp_path / "bin/mv", f'read -r _ <{tmp_path}/held; exec /bin/mv "$@"')
+    write_shell_script(tmp_path / "bin/mv", f'read -r _ <{tmp_path}/held; exec /bin/mv "$@"')
     if (starting := os.fork()) == 0:
         server.start()
         os._exit(0)
@@ -61,7 +61,7 @@ def test_a_server_without_its_pid_file_still_counts(
 
 
 def test_no_server_starts_that_could_not_be_found_again(server: server_service.PidFileService, tmp_path: Path) -> None:
-    program(tmp_path / "bin/mv", "echo 'No space left on device' >&2; exit 1")
+    write_shell_script(tmp_path / "bin/mv", "echo 'No space left on device' >&2; exit 1")
     with pytest.raises(UnknownFact, match=r"^the server was not started: No space left on device; zkboot tries again$"):
         server.start()
     assert server.uptime_seconds() is None
@@ -80,7 +80,7 @@ def test_a_server_that_ignores_sigterm_is_killed_by_any_python(
     monkeypatch.delattr(os, "pidfd_open", raising=False)  # conda-forge builds Python without it
     monkeypatch.setattr(server_service, "SIGTERM_WAIT_SECONDS", 0.05)
     os.mkfifo(tmp_path / "deaf")
-    program(tmp_path / "bin/java", f"trap '' TERM; echo >{tmp_path}/deaf; exec sleep 600")
+    write_shell_script(tmp_path / "bin/java", f"trap '' TERM; echo >{tmp_path}/deaf; exec sleep 600")
     server.start()
     (tmp_path / "deaf").read_text()
     server.stop()

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from tests.lab.zk_data import LOG_HEADER, record, write_log
+from tests.lab.zk_data import LOG_HEADER, pack_log_entry, write_log
 from zkboot.errors import DamagedData
 from zkboot.zookeeper.file_formats import data_files, txnlog
 
@@ -90,7 +90,7 @@ EXAMPLES = settings(
 def test_whatever_a_full_disk_left_between_whole_records_is_taken_out(
     tmp_path: Path, data: st.DataObject, sizes: list[int]
 ) -> None:
-    whole = [record(E1 + number, os.urandom(size)) for number, size in enumerate(sizes, 1)]
+    whole = [pack_log_entry(E1 + number, os.urandom(size)) for number, size in enumerate(sizes, 1)]
     path = log_of(written_on(data, whole), tmp_path)
     mended = mend(path)
     assert path.read_bytes().rstrip(b"\0") == LOG_HEADER + b"".join(whole)
@@ -101,7 +101,7 @@ def test_whatever_a_full_disk_left_between_whole_records_is_taken_out(
 @given(st.data(), SIZES)
 @EXAMPLES
 def test_a_torn_log_with_another_damage_is_left_as_it_is(tmp_path: Path, data: st.DataObject, sizes: list[int]) -> None:
-    whole = [record(E1 + number, os.urandom(size)) for number, size in enumerate(sizes, 1)]
+    whole = [pack_log_entry(E1 + number, os.urandom(size)) for number, size in enumerate(sizes, 1)]
     path = log_of(written_on(data, whole), tmp_path)
     content = bytearray(path.read_bytes())
     at = data.draw(st.integers(16, len(content) - 1001))
@@ -118,9 +118,9 @@ def test_what_a_client_stored_is_not_taken_for_records(tmp_path: Path) -> None:
 
     If the repair used them, a client could make changes for which it has no permission.
     """
-    first, last = record(E1 + 1), record(E1 + 3)
-    forged = b"".join(record(E1 + zxid, b"setACL / world:anyone") for zxid in (1, 2, 3, 4))
-    middle = record(E1 + 2, forged + b"B" + forged)
+    first, last = pack_log_entry(E1 + 1), pack_log_entry(E1 + 3)
+    forged = b"".join(pack_log_entry(E1 + zxid, b"setACL / world:anyone") for zxid in (1, 2, 3, 4))
+    middle = pack_log_entry(E1 + 2, forged + b"B" + forged)
     for cut in (*range(1, 60), *range(60, len(middle), 29)):
         path = tmp_path / f"log.{E1 + 1:x}"
         path.write_bytes(LOG_HEADER + first + middle[:cut] + middle + last + bytes(100))
@@ -134,7 +134,7 @@ def test_what_a_client_stored_is_not_taken_for_records(tmp_path: Path) -> None:
 def test_a_log_that_cannot_be_written_anew_stays(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The disk may still be full, so the repair fails and the log stays unchanged."""
     path = write_log(tmp_path, [E1 + 1, E1 + 2])
-    path.write_bytes(path.read_bytes()[:-1000] + record(E1 + 3)[:20] + record(E1 + 3))
+    path.write_bytes(path.read_bytes()[:-1000] + pack_log_entry(E1 + 3)[:20] + pack_log_entry(E1 + 3))
     before = path.read_bytes()
     monkeypatch.setattr(os, "fsync", lambda descriptor: os.close(-1))
     with pytest.raises(OSError, match="Bad file descriptor"):
@@ -143,7 +143,7 @@ def test_a_log_that_cannot_be_written_anew_stays(tmp_path: Path, monkeypatch: py
 
 
 def test_a_buffer_that_was_written_again_behind_its_torn_copy_is_mended(tmp_path: Path) -> None:
-    whole = [record(E1 + number) for number in range(1, 5)]
+    whole = [pack_log_entry(E1 + number) for number in range(1, 5)]
     writer = Writer()
     writer.written += b"".join([*whole[:3], whole[3][:30], *whole[1:]])
     path = str(log_of(writer, tmp_path))
@@ -153,7 +153,10 @@ def test_a_buffer_that_was_written_again_behind_its_torn_copy_is_mended(tmp_path
 
 @pytest.mark.parametrize("size", [20, 2 * data_files.CHUNK_BYTES], ids=["short", "long"])
 def test_an_unfinished_record_ends_the_log_only_if_zeros_follow_it(tmp_path: Path, size: int) -> None:
-    path, unfinished = tmp_path / f"log.{E1 + 1:x}", LOG_HEADER + record(E1 + 1) + record(E1 + 2, b"x" * size)[:-1]
+    path, unfinished = (
+        tmp_path / f"log.{E1 + 1:x}",
+        LOG_HEADER + pack_log_entry(E1 + 1) + pack_log_entry(E1 + 2, b"x" * size)[:-1],
+    )
     path.write_bytes(unfinished + bytes(100))
     assert [whole.zxid for whole in txnlog.read_log(str(path), 4 * data_files.CHUNK_BYTES)] == [E1 + 1]
     path.write_bytes(unfinished + b"?" + bytes(100))
@@ -162,7 +165,7 @@ def test_an_unfinished_record_ends_the_log_only_if_zeros_follow_it(tmp_path: Pat
 
 
 def test_a_length_that_reaches_into_the_zeros_is_not_taken_for_an_unfinished_record(tmp_path: Path) -> None:
-    whole = record(E1 + 1)
+    whole = pack_log_entry(E1 + 1)
     checksum, length = data_files.RECORD_HEADER_STRUCT.unpack_from(whole)
     path = tmp_path / f"log.{E1 + 1:x}"
     path.write_bytes(
@@ -178,7 +181,7 @@ def test_a_length_that_reaches_into_the_zeros_is_not_taken_for_an_unfinished_rec
 def test_a_record_that_is_too_short_for_a_transaction_does_not_end_a_tear(tmp_path: Path) -> None:
     """It is one byte short, so the mark at its end, 0x42, reads as the last byte of the next zxid."""
     path = write_log(tmp_path, [E1 + 0x41], padding=0)
-    short = data_files.encode_record(record(E1 + 0x42)[12:31])
+    short = data_files.encode_record(pack_log_entry(E1 + 0x42)[12:31])
     path.write_bytes(path.read_bytes() + short[:20] + short + bytes(1000))
     with pytest.raises(DamagedData) as raised:
         list(txnlog.read_log(str(path), LARGEST))

@@ -5,7 +5,7 @@ import struct
 
 import pytest
 
-from tests.lab.zk_data import own, text, tree, znode
+from tests.lab.zk_data import default_znodes, pack_string, pack_tree, pack_znode
 from zkboot.errors import UsageError
 from zkboot.zookeeper.file_formats import data_files
 from zkboot.zookeeper.file_formats.transactions import CREATE, CREATE_TTL, DELETE, SET_DATA, TTL_OWNER_FLAG, Acl
@@ -16,7 +16,11 @@ OF_3_4_5 = 0xFF9B_2C3D_4E5F_0001 - (1 << 64)
 
 
 def loaded(*znodes: bytes, session: int = 7) -> Subtree:
-    content = struct.pack(">4siq", b"ZKSN", 2, -1) + struct.pack(">iqi", 1, session, 4000) + tree(*own(b""), *znodes)[16:]
+    content = (
+        struct.pack(">4siq", b"ZKSN", 2, -1)
+        + struct.pack(">iqi", 1, session, 4000)
+        + pack_tree(*default_znodes(b""), *znodes)[16:]
+    )
     subtree = Subtree("/made")
     subtree.load_snapshot(io.BytesIO(content), "snapshot")
     return subtree
@@ -29,7 +33,14 @@ def follow(subtree: Subtree, zxid: int, kind: int, body: bytes, session: int = 7
 
 
 def creating(data: str, perms: int = 31, end: bytes = struct.pack(">?i", False, 1)) -> bytes:
-    return text("/made/a") + text(data) + struct.pack(">ii", 1, perms) + text("world") + text("anyone") + end
+    return (
+        pack_string("/made/a")
+        + pack_string(data)
+        + struct.pack(">ii", 1, perms)
+        + pack_string("world")
+        + pack_string("anyone")
+        + end
+    )
 
 
 def test_of_two_creates_of_one_path_the_first_stays_but_for_its_acls() -> None:
@@ -41,19 +52,19 @@ def test_of_two_creates_of_one_path_the_first_stays_but_for_its_acls() -> None:
 
 
 def test_transactions_that_a_fuzzy_snapshot_holds_already_lead_to_the_same_znode() -> None:
-    without, fuzzy = loaded(), loaded(znode("/made/a", b"changed", acls=99))
+    without, fuzzy = loaded(), loaded(pack_znode("/made/a", b"changed", acls=99))
     for subtree in (without, fuzzy):
         follow(subtree, 2, CREATE, creating("first"))
-        follow(subtree, 3, DELETE, text("/made/a"))
+        follow(subtree, 3, DELETE, pack_string("/made/a"))
         follow(subtree, 4, CREATE, creating("second"))
-        follow(subtree, 5, SET_DATA, text("/made/a") + text("changed") + struct.pack(">i", 1))
+        follow(subtree, 5, SET_DATA, pack_string("/made/a") + pack_string("changed") + struct.pack(">i", 1))
     assert fuzzy.znodes == without.znodes
 
 
 @pytest.mark.parametrize("session", [SOON_AFTER_BOOT, OF_3_4_5])
 def test_a_session_that_begins_with_0xff_is_no_time_to_live(session: int) -> None:
-    in_snapshot = loaded(znode("/made/a", owner=session), session=session)
-    in_log, in_both = loaded(), loaded(znode("/made/a", owner=session))  # the session began while the snapshot was written
+    in_snapshot = loaded(pack_znode("/made/a", owner=session), session=session)
+    in_log, in_both = loaded(), loaded(pack_znode("/made/a", owner=session))  # the session began while the snapshot was written
     for subtree in (in_log, in_both):
         follow(subtree, 2, CREATE, creating("", end=struct.pack(">?i", True, 1)), session)
     assert [subtree.znodes["/made/a"].kind for subtree in (in_snapshot, in_log, in_both)] == ["ephemeral"] * 3
@@ -62,7 +73,11 @@ def test_a_session_that_begins_with_0xff_is_no_time_to_live(session: int) -> Non
 def test_a_time_to_live_stays_one_whoever_creates_it() -> None:
     in_log = loaded()
     follow(in_log, 2, CREATE_TTL, creating("", end=struct.pack(">iq", 1, 5000)), SOON_AFTER_BOOT)
-    assert in_log.znodes["/made/a"].kind == loaded(znode("/made/a", owner=TTL_OWNER_FLAG + 5000)).znodes["/made/a"].kind == "ttl"
+    assert (
+        in_log.znodes["/made/a"].kind
+        == loaded(pack_znode("/made/a", owner=TTL_OWNER_FLAG + 5000)).znodes["/made/a"].kind
+        == "ttl"
+    )
 
 
 def test_a_persistent_znode_from_a_log_is_not_taken_for_an_ephemeral_one() -> None:

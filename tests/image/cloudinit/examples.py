@@ -4,8 +4,8 @@ from typing import Any
 
 from zkboot.settings.keys import KEYS, SECTIONS
 
-SMALL: dict[str, Any] = {"cluster": "orders", "aws": {"bucket": "my-zookeeper"}}
-ODD = (
+MINIMAL_SETTINGS: dict[str, Any] = {"cluster": "orders", "aws": {"bucket": "my-zookeeper"}}
+HARD_TO_QUOTE_TEXTS = (
     'a "quoted" word',
     "it's",
     "two\nlines\r\n\ttab",
@@ -25,7 +25,7 @@ ODD = (
 NUMBERS = (0, 7, 2**31 - 1, 0.5, 1.25, 60.0)
 
 
-def every_key() -> dict[str, Any]:
+def settings_with_every_key() -> dict[str, Any]:
     """Return all settings, each with a long value of its own."""
     tables: dict[str, Any] = {"cluster": "c" * 40, **{section: {} for section in SECTIONS}}
     for name, key in KEYS.items():
@@ -35,14 +35,17 @@ def every_key() -> dict[str, Any]:
     return tables | {"zookeeper": tables["zookeeper"] | {"extra": {f"property{i}": "x" * 60 for i in range(20)}}}
 
 
-def odd() -> dict[str, Any]:
-    texts = {f"text{index}": text for index, text in enumerate(ODD)}
+def hard_to_quote_settings() -> dict[str, Any]:
+    texts = {f"text{index}": text for index, text in enumerate(HARD_TO_QUOTE_TEXTS)}
     numbers = {f"number{index}": number for index, number in enumerate(NUMBERS)}
     return {
-        "cluster": ODD[0] + ODD[2],
+        "cluster": HARD_TO_QUOTE_TEXTS[0] + HARD_TO_QUOTE_TEXTS[2],
         "aws": texts | {"absent": None},
         "node": {},
         "ensemble": None,
         "timing": numbers | {"yes": True, "no": False},
-        "zookeeper": {"jvm_flags": list(ODD), "extra": {text or "empty": text for text in ODD} | {"left out": None, "n": 7}},
+        "zookeeper": {
+            "jvm_flags": list(HARD_TO_QUOTE_TEXTS),
+            "extra": {text or "empty": text for text in HARD_TO_QUOTE_TEXTS} | {"left out": None, "n": 7},
+        },
     }

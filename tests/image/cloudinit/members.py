@@ -2,15 +2,17 @@
 
 import re
 
-from tests.image.cloudinit.story import Line, any_of, ended, hold_to, may, says
+from tests.image.cloudinit.boot_log import ExpectedLine, any_of, assert_boot_log, has_boot_ended, optional_line, required_line
 from tests.lab.group import Group
 from tests.lab.machines import Machine
 
 REGISTERED = r"waiting: [12] of 3 instances registered: .*; missing: (i-\w+ \([\w. ]+, Pending(:Wait)?\)|\d not launched yet).*"
-WRITING = r"waiting: no quorum seen, and it is unknown what the members report \(the reports of .* are just being written\)"
+REPORTS_BEING_WRITTEN = (
+    r"waiting: no quorum seen, and it is unknown what the members report \(the reports of .* are just being written\)"
+)
 # If another node was faster or this machine is slow, the next turn looks again.
-OVERTAKEN = (
-    WRITING,
+LOST_RACE_LINES = (
+    REPORTS_BEING_WRITTEN,
     r"another node wrote control/zk/record\.json first, now at revision \d+; checking again",
     r"waiting: other nodes have written control/zk/record\.json, now at revision \d+: .*; checking again",
     r"waiting: the seed has (no claim in the record|not created the parameter .*) yet",
@@ -19,30 +21,30 @@ OVERTAKEN = (
     r"(waiting: )?[\d.]+(:2181)? (gave no session|did not answer in time|closed the connection|accepted the reconfiguration).*",
     r"(waiting: )?[\d.]+:2181: (Connection refused|no connection)",
 )
-EVERY = r"recovery every (minute|\d+ s)"
-BACKUP = r"(; next backup within 24 h)?"  # if systemd has the timer of backups
-LET_IN = r"server {0} serves as a member: Auto Scaling may put this instance into service"
+RECOVERY_INTERVAL = r"recovery every (minute|\d+ s)"
+NEXT_BACKUP = r"(; next backup within 24 h)?"  # if systemd has the timer of backups
+LAUNCH_HOOK_COMPLETED = r"server {0} serves as a member: Auto Scaling may put this instance into service"
 
 
-def end_of(machine: Machine, zk: Group) -> None:
-    zk.wait_until(lambda: ended(machine), f"{machine} has told its boot's end")
+def wait_for_boot_end(machine: Machine, zk: Group) -> None:
+    zk.wait_until(lambda: has_boot_ended(machine), f"{machine} has told its boot's end")
 
 
-def server_id(machine: Machine, zk: Group) -> int:
+def server_id_of(machine: Machine, zk: Group) -> int:
     return next(member.id for member in zk.members() if member.address == machine.address)
 
 
-def three_from_nothing(zk: Group) -> None:
+def assert_creation_logs(zk: Group) -> None:
     """Check the logs of the three machines with which a cluster began."""
     [seed] = [machine for machine in zk.living if machine.said("this node is the seed")]
     everyone = ", ".join(sorted(machine.instance_id for machine in zk.living))
     me = re.escape(f"({seed.instance_id}, {seed.address})")
-    hold_to(
+    assert_boot_log(
         seed,
-        any_of(REGISTERED, *OVERTAKEN),
-        says(rf"all 3 instances are registered \({everyone}\) and no older ensemble exists: creating cluster zk"),
-        any_of(*OVERTAKEN),
-        says(r"this node is the seed of generation 1 \(creating\): building its disk, then starting its server"),
+        any_of(REGISTERED, *LOST_RACE_LINES),
+        required_line(rf"all 3 instances are registered \({everyone}\) and no older ensemble exists: creating cluster zk"),
+        any_of(*LOST_RACE_LINES),
+        required_line(r"this node is the seed of generation 1 \(creating\): building its disk, then starting its server"),
         any_of(
             rf"waiting for an election: the only voter, server 1 {me}, does not lead yet",
             # A starting server deletes `initialize` before it writes its first snapshot. A cycle that reads the disk between
@@ -50,44 +52,44 @@ def three_from_nothing(zk: Group) -> None:
             r"the disk is no longer empty: checking again before it is reported",
             r"no quorum seen; started server 1 with its own data, up to 0x0",
             r"nobody leads yet: this node reports that its disk holds data",
-            *OVERTAKEN,
+            *LOST_RACE_LINES,
             r"waiting: server 1 runs but does not serve yet",
         ),
-        says(r"server 1 leads generation 1: a test write proves the quorum"),
+        required_line(r"server 1 leads generation 1: a test write proves the quorum"),
         any_of(
-            *OVERTAKEN,
+            *LOST_RACE_LINES,
             r"waiting: 1 of 3 voters serve; generation 1 needs 2",
             r"[23] of 3 voters serve: generation 1 is created",
         ),
-        says(LET_IN.format(1)),
-        says(rf"serving as leader, server 1; the voters are 1, 2, 3; {EVERY}{BACKUP}"),
+        required_line(LAUNCH_HOOK_COMPLETED.format(1)),
+        required_line(rf"serving as leader, server 1; the voters are 1, 2, 3; {RECOVERY_INTERVAL}{NEXT_BACKUP}"),
     )
     for machine in zk.living:
         if machine is not seed:
-            hold_to(machine, *joined_beside(seed.instance_id, server_id(machine, zk)))
+            assert_boot_log(machine, *joiner_lines(seed.instance_id, server_id_of(machine, zk)))
 
 
-def joined_beside(seed: str, me: int) -> tuple[Line, ...]:
+def joiner_lines(seed: str, me: int) -> tuple[ExpectedLine, ...]:
     """Return the expected lines of server 2 or 3, which starts beside the seed."""
     from_seed = rf"{seed}, the seed of generation 1,"
     started = rf"starting beside {from_seed} to join as soon as it leads|joining the ensemble led by server 1"
     return (
-        any_of(REGISTERED, *OVERTAKEN),
-        says(rf"({started}): server {me} started"),
+        any_of(REGISTERED, *LOST_RACE_LINES),
+        required_line(rf"({started}): server {me} started"),
         any_of(
-            *OVERTAKEN,
+            *LOST_RACE_LINES,
             rf"waiting: {from_seed} does not lead yet",
             rf"waiting: {from_seed} has not proved its quorum yet",
             rf"waiting: server {me} does not follow server 1 yet",
             rf"waiting: server {me} has all data; a second new server joins with it, so that one voter becomes three",
         ),
-        may(rf"joined as server {me}, together with server {5 - me} \(i-\w+, [\d.]+\); voters now 1, 2, 3"),
+        optional_line(rf"joined as server {me}, together with server {5 - me} \(i-\w+, [\d.]+\); voters now 1, 2, 3"),
         any_of(
-            *OVERTAKEN,
+            *LOST_RACE_LINES,
             rf"waiting: server {me} runs but does not serve yet",
             r"waiting: 1 of 3 voters serve; generation 1 needs 2",
             r"[23] of 3 voters serve: generation 1 is created",
         ),
-        says(LET_IN.format(me)),
-        says(rf"serving as follower, server {me}; the voters are 1, 2, 3; {EVERY}{BACKUP}"),
+        required_line(LAUNCH_HOOK_COMPLETED.format(me)),
+        required_line(rf"serving as follower, server {me}; the voters are 1, 2, 3; {RECOVERY_INTERVAL}{NEXT_BACKUP}"),
     )

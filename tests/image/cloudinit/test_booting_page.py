@@ -2,9 +2,9 @@
 
 from pathlib import Path
 
-from tests.image.cloudinit.in_vain import FULL, third_missing
-from tests.image.cloudinit.members import joined_beside
-from tests.image.cloudinit.story import BEGINS, hold, says
+from tests.image.cloudinit.boot_log import FIRST_LINE_PATTERN, assert_lines_match, required_line
+from tests.image.cloudinit.boot_timeouts import NO_CAPACITY, third_instance_missing_lines
+from tests.image.cloudinit.members import joiner_lines
 from tests.lab.manual import code_blocks
 
 PAGE = Path(__file__).resolve().parents[3] / "docs/booting.md"
@@ -18,6 +18,10 @@ def logs() -> list[list[str]]:
 
 def test_each_line_is_one_that_zkboot_says() -> None:
     joined, in_vain = logs()
-    hold(joined, says(BEGINS), *joined_beside("i-0b2", 3))
+    assert_lines_match(joined, required_line(FIRST_LINE_PATTERN), *joiner_lines("i-0b2", 3))
     both = r"i-0a1 \(10\.0\.1\.4\), i-0b2 \(10\.0\.2\.4\)"
-    hold(in_vain, says(BEGINS), *third_missing(both, rf"; the group's activity log says: {FULL}"))
+    assert_lines_match(
+        in_vain,
+        required_line(FIRST_LINE_PATTERN),
+        *third_instance_missing_lines(both, rf"; the group's activity log says: {NO_CAPACITY}"),
+    )

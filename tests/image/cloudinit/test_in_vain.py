@@ -9,17 +9,25 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from tests.image.cloudinit.in_vain import FULL, GAVE_UP, LAUNCHES, LONGER, NOT_SERVING, SECONDS, third_missing
-from tests.image.cloudinit.members import WRITING
-from tests.image.cloudinit.story import Line, any_of, ended, hold_to, says
-from tests.lab.group import DEADLINE, Group
+from tests.image.cloudinit.boot_log import ExpectedLine, any_of, assert_boot_log, has_boot_ended, required_line
+from tests.image.cloudinit.boot_timeouts import (
+    BOOTSTRAP_TIMEOUT_SECONDS,
+    GAVE_UP,
+    LAUNCH_HINT,
+    LONG_BOOTSTRAP_TIMEOUT_SECONDS,
+    NO_CAPACITY,
+    NOT_SERVING,
+    third_instance_missing_lines,
+)
+from tests.image.cloudinit.members import REPORTS_BEING_WRITTEN
+from tests.lab.group import TIMEOUT_SECONDS, Group
 from tests.lab.machines import Machine
 from tests.lab.region import Region
 
 pytestmark = pytest.mark.slow
 
 # Reports are written only once, so that the last lines do not depend on a report at that moment.
-TIMING = {"bootstrap_timeout": SECONDS, "turn_pause": 2, "recover_interval": 4, "report_interval": 600}
+TIMING = {"bootstrap_timeout": BOOTSTRAP_TIMEOUT_SECONDS, "turn_pause": 2, "recover_interval": 4, "report_interval": 600}
 CREATING = r"all 1 instances are registered \(i-\w+\) and no older ensemble exists: creating cluster \w+"
 SEEDING = r"this node is the seed of generation 1 \(creating\): building its disk, then starting its server"
 UNUSABLE = r"no server is started and no timer is enabled: the settings cannot be used; `zkboot config` names each problem"
@@ -27,17 +35,17 @@ UNUSABLE = r"no server is started and no timer is enabled: the settings cannot b
 STATUS = r"(; `zkboot status` shows all members; see docs/\S+)?"
 
 
-def in_vain(why: str, result: str = " and created nothing") -> tuple[Line, ...]:
+def in_vain(why: str, result: str = " and created nothing") -> tuple[ExpectedLine, ...]:
     """Return the expected lines if a fact stays unknown. `result` is said only if it is known that there is no cluster."""
     why += STATUS
-    return any_of(rf"waiting: {why}"), says(rf"{GAVE_UP}{result}: {why}"), says(NOT_SERVING)
+    return any_of(rf"waiting: {why}"), required_line(rf"{GAVE_UP}{result}: {why}"), required_line(NOT_SERVING)
 
 
 class Boot(NamedTuple):
     """A group's settings, and the expected log of its machine."""
 
     settings: dict[str, Any]
-    story: tuple[Line, ...]
+    story: tuple[ExpectedLine, ...]
     result: int
     written: bool = False  # whether the bucket holds more than reports
 
@@ -68,32 +76,32 @@ BOOTS = {
     "nosecret": Boot(
         {"aws": {"secret": "/other/secret"}},
         (
-            says(CREATING),
-            says(
+            required_line(CREATING),
+            required_line(
                 r"waiting: ssm:GetParameter on .* /other/secret: AccessDenied.*; "
                 r"the instance role needs the permission ssm:GetParameter.*"
             ),
-            says(rf"{GAVE_UP}: ssm:GetParameter on the parameter /other/secret: .*"),
-            says(NOT_SERVING),
+            required_line(rf"{GAVE_UP}: ssm:GetParameter on the parameter /other/secret: .*"),
+            required_line(NOT_SERVING),
         ),
         1,
         written=True,
     ),
     "nohook": Boot(
-        {"aws": {"launch_hook": "other"}, "timing": {**TIMING, "bootstrap_timeout": LONGER}},
+        {"aws": {"launch_hook": "other"}, "timing": {**TIMING, "bootstrap_timeout": LONG_BOOTSTRAP_TIMEOUT_SECONDS}},
         (
-            says(CREATING),
-            says(SEEDING),
+            required_line(CREATING),
+            required_line(SEEDING),
             any_of(r"waiting.*", r"nobody leads yet: .*"),
-            says(r"server 1 leads generation 1: a test write proves the quorum"),
-            says(r"1 of 1 voters serve: generation 1 is created"),
-            says(
+            required_line(r"server 1 leads generation 1: a test write proves the quorum"),
+            required_line(r"1 of 1 voters serve: generation 1 is created"),
+            required_line(
                 r"server 1 serves as a member: Auto Scaling may put this instance into service; "
                 r"no lifecycle hook other waits for it: "
                 r"if the instance stays in Pending:Wait, correct aws\.launch_hook"
             ),
-            says(rf"{GAVE_UP}: server 1 serves .*; no lifecycle hook other waits for it: .* correct aws\.launch_hook"),
-            says(r"serving as leader, server 1; the voters are 1; recovery every 4 s"),
+            required_line(rf"{GAVE_UP}: server 1 serves .*; no lifecycle hook other waits for it: .* correct aws\.launch_hook"),
+            required_line(r"serving as leader, server 1; the voters are 1; recovery every 4 s"),
         ),
         1,
         written=True,
@@ -101,24 +109,26 @@ BOOTS = {
     "nojava": Boot(
         {"node": {"java": "jaba"}},
         (
-            says(r"node\.java: there is no command jaba on this machine: install Java 17 or newer, or name it"),
-            says(NOT_SERVING),
+            required_line(r"node\.java: there is no command jaba on this machine: install Java 17 or newer, or name it"),
+            required_line(NOT_SERVING),
         ),
         2,
     ),
     "nohome": Boot(
         {"node": {"zookeeper_home": "/nowhere"}},
         (
-            says(r"node\.zookeeper_home: there are no jars in /nowhere/lib: name the folder of ZooKeeper's distribution"),
-            says(NOT_SERVING),
+            required_line(
+                r"node\.zookeeper_home: there are no jars in /nowhere/lib: name the folder of ZooKeeper's distribution"
+            ),
+            required_line(NOT_SERVING),
         ),
         2,
     ),
     "nonumber": Boot(
         {"zookeeper": {"tick_time": "300"}},
         (
-            says(r'/\S+/zkboot\.toml:\d+: zookeeper\.tick_time: must be a whole number, not "300"'),
-            says(UNUSABLE),
+            required_line(r'/\S+/zkboot\.toml:\d+: zookeeper\.tick_time: must be a whole number, not "300"'),
+            required_line(UNUSABLE),
         ),
         2,
     ),
@@ -138,7 +148,7 @@ def groups() -> Iterator[dict[str, Group]]:
     """Yield the groups after every machine's boot has ended. The faults go on."""
     with Region() as region:
         found = {"nohook": region.group(1, name="nohook", settings=settings_of("nohook"))}
-        region.wait_until(lambda: found["nohook"].serving(1), "the one without a hook serves", LONGER)
+        region.wait_until(lambda: found["nohook"].serving(1), "the one without a hook serves", LONG_BOOTSTRAP_TIMEOUT_SECONDS)
         region.no_capacity("c")
         found["nothird"] = region.group(3, name="nothird", settings={"timing": TIMING})
         region.wait_until(lambda: len(found["nothird"].machines) == 2, "two of three are launched")
@@ -148,7 +158,9 @@ def groups() -> Iterator[dict[str, Group]]:
         found |= {name: region.group(1, name=name, settings=settings_of(name)) for name in BOOTS if name not in found}
         for group in found.values():
             region.wait_until(
-                lambda g=group: all(ended(m) for m in g.living), f"{group.plan.name} has told its end", DEADLINE + LONGER
+                lambda g=group: all(has_boot_ended(m) for m in g.living),
+                f"{group.plan.name} has told its end",
+                TIMEOUT_SECONDS + LONG_BOOTSTRAP_TIMEOUT_SECONDS,
             )
         yield found
 
@@ -163,7 +175,7 @@ def result(machine: Machine) -> int:
 def test_the_log_says_what_to_mend(groups: dict[str, Group], name: str) -> None:
     (machine,) = groups[name].living
     boot = BOOTS[name]
-    hold_to(machine, *boot.story)
+    assert_boot_log(machine, *boot.story)
     groups[name].wait_until(lambda: result(machine) == boot.result, f"cloud-init hears {boot.result}")
     assert "Traceback" not in machine.log()
     assert bool(machine.server_pid) == ("serving as" in boot.story[-1].pattern)
@@ -177,11 +189,11 @@ def test_a_group_that_never_reaches_its_size(groups: dict[str, Group]) -> None:
     both = ", ".join(rf"{m.instance_id} \({re.escape(m.address)}\)" for m in sorted(zk.living, key=lambda m: m.instance_id))
     knowing, unknowing = zk.living
     reasons = {
-        knowing: rf"; the group's activity log says: {FULL}",
+        knowing: rf"; the group's activity log says: {NO_CAPACITY}",
         unknowing: r"; the group's activity log could not be read \(autoscaling:DescribeScalingActivities on .*\)",
     }
     for machine, reason in reasons.items():
-        hold_to(machine, *third_missing(both, reason))
+        assert_boot_log(machine, *third_instance_missing_lines(both, reason))
         zk.wait_until(lambda m=machine: result(m) == 1, "cloud-init hears 1")
         assert not machine.server_pid
     assert f"control/{zk.plan.name}/record.json" not in zk.region.objects("control/")
@@ -192,15 +204,15 @@ def test_an_instance_that_never_registers(groups: dict[str, Group]) -> None:
     [silent] = [machine for machine in zk.living if machine.said("no command java")]
     [waiting] = [machine for machine in zk.living if machine is not silent]
     here, there = (rf"{m.instance_id} \({re.escape(m.address)}" for m in (waiting, silent))
-    one = rf"1 of 2 instances registered: {here}\); missing: {there}, Pending:Wait\){LAUNCHES}"
+    one = rf"1 of 2 instances registered: {here}\); missing: {there}, Pending:Wait\){LAUNCH_HINT}"
     why = r"; see /var/log/cloud-init-output\.log on each of them"
-    hold_to(
+    assert_boot_log(
         waiting,
-        any_of(rf"waiting: 1 of 2 instances registered: {here}\); missing: 1 not launched yet", WRITING),
-        says(f"waiting: {one}"),
+        any_of(rf"waiting: 1 of 2 instances registered: {here}\); missing: 1 not launched yet", REPORTS_BEING_WRITTEN),
+        required_line(f"waiting: {one}"),
         any_of(f"waiting: {one}", f"waiting: {one}{why}"),
-        says(f"{GAVE_UP} and created nothing: {one}{why}"),
-        says(NOT_SERVING),
+        required_line(f"{GAVE_UP} and created nothing: {one}{why}"),
+        required_line(NOT_SERVING),
     )
 
 

@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.image.cloudinit.examples import SMALL, every_key, odd
-from tests.lab.user_data import TEMPLATE, runcmd, user_data, zkboot_toml
+from tests.image.cloudinit.examples import MINIMAL_SETTINGS, hard_to_quote_settings, settings_with_every_key
+from tests.lab.user_data import TEMPLATE, render_user_data, render_zkboot_toml, runcmd_script
 from zkboot.host import timers
 from zkboot.settings import loading as zkboot_settings
 
@@ -34,20 +34,22 @@ def rendered(tmp_path_factory: pytest.TempPathFactory) -> Any:
     return render
 
 
-@pytest.mark.parametrize("settings", [SMALL, odd(), every_key()], ids=["small", "odd", "every key"])
+@pytest.mark.parametrize(
+    "settings", [MINIMAL_SETTINGS, hard_to_quote_settings(), settings_with_every_key()], ids=["small", "odd", "every key"]
+)
 def test_terraform_makes_the_bytes_that_the_lab_boots_with(rendered: Any, settings: dict[str, Any]) -> None:
-    assert rendered(settings) == user_data(settings)
+    assert rendered(settings) == render_user_data(settings)
 
 
 def content(settings: dict[str, Any]) -> str:
     """Return the zkboot.toml that cloud-init would write."""
-    (file,) = yaml.safe_load(user_data(settings))["write_files"]
+    (file,) = yaml.safe_load(render_user_data(settings))["write_files"]
     assert (file["path"], file["owner"], file["permissions"]) == (zkboot_settings.DEFAULT_SETTINGS_PATH, "root:root", "0600")
     return base64.b64decode(file["content"], validate=True).decode()
 
 
 def test_every_value_arrives_as_it_was() -> None:
-    given = odd()
+    given = hard_to_quote_settings()
     arrived = tomllib.loads(content(given))
     assert arrived == without_nothing(given)
 
@@ -57,8 +59,8 @@ def without_nothing(tables: dict[str, Any]) -> dict[str, Any]:
 
 
 def test_the_file_is_one_that_a_person_reads(tmp_path: Path) -> None:
-    settings = {**SMALL, "zookeeper": {"tick_time": 1000, "extra": {"a.b": 7}}, "timing": {"recover_interval": None}}
-    assert content(settings) == zkboot_toml(settings)
+    settings = {**MINIMAL_SETTINGS, "zookeeper": {"tick_time": 1000, "extra": {"a.b": 7}}, "timing": {"recover_interval": None}}
+    assert content(settings) == render_zkboot_toml(settings)
     path = tmp_path / "zkboot.toml"
     path.write_text(content(settings))
     assert path.read_text().splitlines() == [
@@ -82,8 +84,8 @@ def test_the_file_is_one_that_a_person_reads(tmp_path: Path) -> None:
 
 
 def test_it_is_far_below_what_ec2_takes() -> None:
-    assert len(user_data(SMALL)) < 2000
-    assert len(user_data(every_key())) < 12288, "EC2 takes 16,384 bytes"
+    assert len(render_user_data(MINIMAL_SETTINGS)) < 2000
+    assert len(render_user_data(settings_with_every_key())) < 12288, "EC2 takes 16,384 bytes"
 
 
 # --- the commands
@@ -113,7 +115,7 @@ class Calls:
             (self._folder / name).write_text(f"{codes.get(name, 0)}\n")
         (self._folder / "called").write_text("")
         script = self._folder / "runcmd"
-        script.write_text(f"#!/bin/sh\n{runcmd()}\n")  # cloud-init's runcmd writes the script in this form
+        script.write_text(f"#!/bin/sh\n{runcmd_script()}\n")  # cloud-init's runcmd writes the script in this form
         script.chmod(0o700)
         done = subprocess.run([script], env={"PATH": f"{self._folder}:/usr/bin:/bin"}, check=False)
         enabled, enabled_too, started, stream, synced, *calls = (self._folder / "called").read_text().splitlines()

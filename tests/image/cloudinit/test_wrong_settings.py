@@ -7,15 +7,15 @@ from typing import Any
 
 import pytest
 
-from tests.lab.settings import merged
-from tests.lab.settings_cases import UNKNOWN_KEYS, WRONG
-from tests.lab.user_data import zkboot_toml
+from tests.lab.settings import deep_merge
+from tests.lab.settings_cases import INVALID_VALUES, UNKNOWN_KEYS
+from tests.lab.user_data import render_zkboot_toml
 from zkboot.__main__ import main
 from zkboot.settings.keys import KEYS
 
 
 def test_each_setting_has_its_wrong_value() -> None:
-    assert list(WRONG) == list(KEYS)
+    assert list(INVALID_VALUES) == list(KEYS)
 
 
 class Boot:
@@ -23,7 +23,7 @@ class Boot:
 
     def __init__(self, folder: Path, settings: Mapping[str, Any], capsys: pytest.CaptureFixture[str]) -> None:
         self.path = folder / "zkboot.toml"
-        self.path.write_text(zkboot_toml(settings))
+        self.path.write_text(render_zkboot_toml(settings))
         self._folder, self._capsys = folder, capsys
 
     def zkboot(self, command: str) -> str:
@@ -50,11 +50,11 @@ def good(folder: Path) -> dict[str, Any]:
     }
 
 
-@pytest.mark.parametrize("key", WRONG)
+@pytest.mark.parametrize("key", INVALID_VALUES)
 def test_a_wrong_value(key: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    value, sentence = WRONG[key]
+    value, sentence = INVALID_VALUES[key]
     section, _, name = key.rpartition(".")
-    boot = Boot(tmp_path, merged(good(tmp_path), {section: {name: value}} if section else {name: value}), capsys)
+    boot = Boot(tmp_path, deep_merge(good(tmp_path), {section: {name: value}} if section else {name: value}), capsys)
     named = key if key != "zookeeper.extra" else "zookeeper.extra.dataDir"
     first = boot.zkboot("wait")
     place, _, rest = first.partition(f": {named}: ")
@@ -83,11 +83,11 @@ def test_what_is_required_is_missing(key: str, tmp_path: Path, capsys: pytest.Ca
 
 @pytest.mark.parametrize(("settings", "sentence"), UNKNOWN_KEYS, ids=str)
 def test_what_no_key_is_for(settings: dict[str, Any], sentence: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    assert sentence in Boot(tmp_path, merged(good(tmp_path), settings), capsys).zkboot("bootstrap")
+    assert sentence in Boot(tmp_path, deep_merge(good(tmp_path), settings), capsys).zkboot("bootstrap")
 
 
 def test_all_that_is_wrong_is_said_at_once(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    settings = merged(good(tmp_path), {"cluster": "", "zookeeper": {"tick_time": 1, "snap_count": 1}, "timing": {"a": 1}})
+    settings = deep_merge(good(tmp_path), {"cluster": "", "zookeeper": {"tick_time": 1, "snap_count": 1}, "timing": {"a": 1}})
     said = Boot(tmp_path, settings, capsys).zkboot("wait").splitlines()
     assert said[0] == "zkboot: the settings have 4 problems:"
     named = {line.split(": ")[1] for line in said[1:]}

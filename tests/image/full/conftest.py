@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.lab.errors import NotPossibleHere
-from tests.lab.full.apply import Applied
+from tests.lab.full.apply import ExampleStack
 from tests.lab.full.ec2 import Image
 from tests.lab.full.region import FullRegion
 from tests.lab.group import Group
@@ -38,15 +38,15 @@ def zk(ensemble: Group) -> Group:
 
 
 @pytest.fixture
-def stack(full_region: FullRegion, tmp_path: Path) -> Callable[[str], Applied]:
+def stack(full_region: FullRegion, tmp_path: Path) -> Callable[[str], ExampleStack]:
     """Return a function that prepares the stack of a cluster without applying it.
 
     Each test uses another cluster name, because `destroy` leaves some objects behind.
     """
 
-    def copied(cluster: str) -> Applied:
+    def copied(cluster: str) -> ExampleStack:
         try:
-            applied = Applied(full_region, tmp_path, cluster)
+            applied = ExampleStack(full_region, tmp_path, cluster)
         except NotPossibleHere as error:
             pytest.skip(f"SKIPPED, NOT PROVED: {error}")
         applied.change(dns=None, session_manager=False)  # `make lab` plays the example with both

@@ -9,14 +9,20 @@ from collections.abc import Callable, Iterator
 import pytest
 from botocore.exceptions import ClientError
 
-from tests.image.applying import FRESH, applying, fewest_in_service, serving
-from tests.lab.full.apply import Applied
+from tests.image.applying import FIRST_BOOT_TIMEOUT_SECONDS, apply_and_wait_serving, apply_in_background, fewest_in_service
+from tests.lab.full.apply import ExampleStack
+from tests.lab.full.egress_proxy import EgressProxy
 from tests.lab.full.machine import FullMachine
 from tests.lab.full.region import FullRegion
-from tests.lab.full.way_out import WayOut
 from tests.lab.group import Group
 from tests.lab.region import REGION
-from tests.lab.story import LONG, created_once, every_write_kept, hear, record
+from tests.lab.scenario_helpers import (
+    LONG_TIMEOUT_SECONDS,
+    assert_generation_created,
+    assert_no_write_lost,
+    read_cluster_record,
+    wait_for_log_line,
+)
 from zkboot.errors import EXIT_DONE
 
 pytestmark = pytest.mark.long  # CI applies the module in the tutorial
@@ -25,27 +31,29 @@ LOG = "/var/lib/zookeeper/log"
 
 
 @pytest.fixture
-def proxy(full_region: FullRegion) -> Iterator[WayOut]:
-    with WayOut(full_region, "zkboot-behind-a-proxy") as proxy:
+def proxy(full_region: FullRegion) -> Iterator[EgressProxy]:
+    with EgressProxy(full_region, "zkboot-behind-a-proxy") as proxy:
         yield proxy
 
 
-def test_apply_serve_scale_plan_and_destroy(full_region: FullRegion, stack: Callable[[str], Applied], proxy: WayOut) -> None:
+def test_apply_serve_scale_plan_and_destroy(
+    full_region: FullRegion, stack: Callable[[str], ExampleStack], proxy: EgressProxy
+) -> None:
     """An HTTP proxy is the instances' only way to AWS. It restarts while a member is lost and others join.
 
     The lost member cannot complete its termination hook. The others complete theirs.
     """
     applied = stack("orders")
     applied.change(**proxy.arguments())
-    with applying(applied) as zk:
-        zk.wait_serving(3, FRESH)
-        created_once(zk)
-        with every_write_kept(zk):
+    with apply_in_background(applied) as zk:
+        zk.wait_serving(3, FIRST_BOOT_TIMEOUT_SECONDS)
+        assert_generation_created(zk)
+        with assert_no_write_lost(zk):
             lost = zk.followers()[0]
             full_region.terminate(lost)
             proxy.restart()
             applied.scale_by_hand(5)
-            zk.wait_serving(5, FRESH)
+            zk.wait_serving(5, FIRST_BOOT_TIMEOUT_SECONDS)
     ships_its_journal(zk)
     backs_up(zk)
     asks_the_proxy_for_aws_alone(zk, proxy)
@@ -53,14 +61,14 @@ def test_apply_serve_scale_plan_and_destroy(full_region: FullRegion, stack: Call
     assert applied.plan() == {}, "scaled by hand, and a plan does not take that back"
     arn = zk.asg.arn
     applied.change(termination_timeout=600)
-    with every_write_kept(zk):
+    with assert_no_write_lost(zk):
         applied.apply("-var=desired_capacity=3")
-        zk.wait_serving(3, FRESH)
+        zk.wait_serving(3, FIRST_BOOT_TIMEOUT_SECONDS)
     assert zk.asg.arn == arn and timeouts(zk) == {"zkboot-launch": 3600, "zkboot-terminate": 600}
     assert applied.plan("-var=desired_capacity=3") == {}
-    before, told = record(zk), len(full_region.story)
+    before, told = read_cluster_record(zk), len(full_region.story)
     assert applied.destroyed() == [applied.BUCKET]
-    assert not zk.living and record(zk) == before
+    assert not zk.living and read_cluster_record(zk) == before
     s3, bucket = full_region.client("s3"), {"Bucket": zk.plan.bucket}
     assert s3.get_bucket_versioning(**bucket)["Status"] == "Enabled" and "TlsOnly" in s3.get_bucket_policy(**bucket)["Policy"]
     assert all(sentence.startswith(lost.instance_id) for sentence in waited_for(full_region.story[told:]))
@@ -69,7 +77,7 @@ def test_apply_serve_scale_plan_and_destroy(full_region: FullRegion, stack: Call
 def ships_its_journal(zk: Group) -> None:
     logs = zk.region.client("logs")
     for machine in zk.living:
-        assert hear(machine, r"serving as \w+, server \d", zk.region)
+        assert wait_for_log_line(machine, r"serving as \w+, server \d", zk.region)
         own = {"logGroupName": f"/zkboot/{zk.plan.cluster}", "logStreamNamePrefix": f"{machine.instance_id}/"}
         assert zk.wait_until(lambda own=own: logs.describe_log_streams(**own)["logStreams"], "it ships its journal")
 
@@ -81,7 +89,7 @@ def backs_up(zk: Group) -> None:
     zk.wait_until(lambda: zk.region.objects(f"streams/{zk.plan.cluster}/", zk.plan.bucket), "transactions are sent")
 
 
-def asks_the_proxy_for_aws_alone(zk: Group, proxy: WayOut) -> None:
+def asks_the_proxy_for_aws_alone(zk: Group, proxy: EgressProxy) -> None:
     """Check the proxy's own log: no member and no metadata service is in it. No instance tried another way out."""
     machine = zk.followers()[0]
     assert isinstance(machine, FullMachine)
@@ -104,66 +112,81 @@ def waited_for(story: list[tuple[float, str]]) -> list[str]:
     return [sentence for _, sentence in story if re.search(r"zkboot-terminate (completed|timed out|is deleted)", sentence)]
 
 
-def test_scaled_to_zero_with_a_last_backup_and_up_again(full_region: FullRegion, stack: Callable[[str], Applied]) -> None:
+def test_scaled_to_zero_with_a_last_backup_and_up_again(full_region: FullRegion, stack: Callable[[str], ExampleStack]) -> None:
     """The members leave by themselves, and the last one makes a backup.
 
     The next instances restore it, without an operator if the settings allow this.
     """
     applied = stack("zero")
     applied.change(min_size=0, settings={"ensemble": {"auto_restore": 86400}})
-    zk = serving(applied)
-    with every_write_kept(zk):
+    zk = apply_and_wait_serving(applied)
+    with assert_no_write_lost(zk):
         empty(applied)
         applied.apply("-var=desired_capacity=3")
-        zk.wait_serving(3, LONG)
-    created_once(zk, 2)
+        zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
+    assert_generation_created(zk, 2)
     applied.destroyed()
 
 
-def test_scaled_to_zero_without_a_backup_and_up_again(full_region: FullRegion, stack: Callable[[str], Applied]) -> None:
+def test_scaled_to_zero_without_a_backup_and_up_again(full_region: FullRegion, stack: Callable[[str], ExampleStack]) -> None:
     applied = stack("empty")
     applied.change(min_size=0, settings={"backup": {"interval": 0}})
-    zk = serving(applied)
-    before = record(zk)
+    zk = apply_and_wait_serving(applied)
+    before = read_cluster_record(zk)
     empty(applied)
     assert not full_region.objects("backups/", zk.plan.bucket)
     applied.apply("-var=desired_capacity=1")
     zk.wait_until(lambda: zk.living, "one is launched")
-    hear(zk.living[0], r"halted: too few voters of cluster empty remain .*`zkboot create --accept-data-loss`", full_region, LONG)
-    after = record(zk)
+    wait_for_log_line(
+        zk.living[0],
+        r"halted: too few voters of cluster empty remain .*`zkboot create --accept-data-loss`",
+        full_region,
+        LONG_TIMEOUT_SECONDS,
+    )
+    after = read_cluster_record(zk)
     assert [after[key] for key in ("cluster_id", "generation")] == [before[key] for key in ("cluster_id", "generation")]
     told = len(full_region.story)
     assert applied.destroyed() == [applied.BUCKET]
     assert "zkboot-launch is deleted, ABANDON" in str(full_region.story[told:]), "whom the launch hook held is let go too"
 
 
-def empty(applied: Applied) -> None:
+def empty(applied: ExampleStack) -> None:
     """Scale to 0 with Terraform. Each member leaves, and completes its hook itself."""
     zk, story = applied.group, applied.region.story
     told, going = len(story), {machine.instance_id for machine in zk.living}
     applied.apply("-var=desired_capacity=0")
-    zk.wait_until(lambda: not zk.living and not zk.asg.instance_states, "all are gone", LONG)
+    zk.wait_until(lambda: not zk.living and not zk.asg.instance_states, "all are gone", LONG_TIMEOUT_SECONDS)
     left = {sentence.partition(":")[0] for _, sentence in story[told:] if "zkboot-terminate completed" in sentence}
     assert left == going, f"{going - left} did not leave on their own"
 
 
-def test_a_later_apply_meets_what_destroy_left_and_asks(full_region: FullRegion, stack: Callable[[str], Applied]) -> None:
+def test_a_later_apply_meets_what_destroy_left_and_asks(full_region: FullRegion, stack: Callable[[str], ExampleStack]) -> None:
     applied = stack("later")
     applied.change(settings={"ensemble": {"auto_restore": 0}})
-    zk = serving(applied)
+    zk = apply_and_wait_serving(applied)
     applied.destroyed()
-    left, before = full_region.objects("", zk.plan.bucket), record(zk)
+    left, before = full_region.objects("", zk.plan.bucket), read_cluster_record(zk)
     applied.apply()
     zk.wait_until(lambda: len(zk.living) == 3, "three instances are launched")
     for machine in zk.living:
-        hear(machine, r"halted: the record of cluster later belongs to .*/vpc-.*`zkboot adopt`", full_region, LONG)
-    assert record(zk) == before
+        wait_for_log_line(
+            machine, r"halted: the record of cluster later belongs to .*/vpc-.*`zkboot adopt`", full_region, LONG_TIMEOUT_SECONDS
+        )
+    assert read_cluster_record(zk) == before
     assert left.keys() <= full_region.objects("", zk.plan.bucket).keys(), "nothing is emptied"
-    done = zk.living[0].zkboot("adopt", "--confirm", "later", timeout=LONG)
+    done = zk.living[0].zkboot("adopt", "--confirm", "later", timeout=LONG_TIMEOUT_SECONDS)
     assert done.returncode == 0, done.stdout
     for machine in zk.living:
-        hear(machine, r"halted: too few voters of cluster later remain .*`zkboot create --accept-data-loss`", full_region, LONG)
-    assert record(zk)["generation"] == before["generation"] and left.keys() <= full_region.objects("", zk.plan.bucket).keys()
+        wait_for_log_line(
+            machine,
+            r"halted: too few voters of cluster later remain .*`zkboot create --accept-data-loss`",
+            full_region,
+            LONG_TIMEOUT_SECONDS,
+        )
+    assert (
+        read_cluster_record(zk)["generation"] == before["generation"]
+        and left.keys() <= full_region.objects("", zk.plan.bucket).keys()
+    )
     applied.change(bucket={"force_destroy": True})
     applied.apply()
     assert applied.destroyed() == []
@@ -175,11 +198,11 @@ def test_a_later_apply_meets_what_destroy_left_and_asks(full_region: FullRegion,
 
 
 def test_a_new_image_and_new_settings_replace_the_instances_one_by_one(
-    full_region: FullRegion, stack: Callable[[str], Applied]
+    full_region: FullRegion, stack: Callable[[str], ExampleStack]
 ) -> None:
     applied = stack("image")
     applied.change(instance_refresh={"checkpoint_percentages": [34, 100], "checkpoint_delay": 20})
-    zk = serving(applied)
+    zk = apply_and_wait_serving(applied)
     assert full_region.image is not None
     newest = full_region.register(full_region.image)
     replaced_one_by_one(applied)
@@ -192,12 +215,12 @@ def test_a_new_image_and_new_settings_replace_the_instances_one_by_one(
     applied.destroyed()
 
 
-def test_the_log_moves_to_a_volume_of_its_own_under_writes(full_region: FullRegion, stack: Callable[[str], Applied]) -> None:
+def test_the_log_moves_to_a_volume_of_its_own_under_writes(full_region: FullRegion, stack: Callable[[str], ExampleStack]) -> None:
     if full_region.no_volumes:
         pytest.skip(f"SKIPPED, NOT PROVED: {full_region.no_volumes}")
     applied = stack("logs")
     applied.change(instance_refresh={"checkpoint_percentages": [34, 100], "checkpoint_delay": 20})
-    zk = serving(applied)
+    zk = apply_and_wait_serving(applied)
     applied.change(log_volume={"size": 10})
     replaced_one_by_one(applied)
     for machine in zk.living:
@@ -206,21 +229,21 @@ def test_the_log_moves_to_a_volume_of_its_own_under_writes(full_region: FullRegi
         assert places.split() == [LOG, "/var/lib/zookeeper"]
         assert "log." in machine.run("ls", f"{LOG}/data/version-2").stdout
         assert "log." not in machine.run("ls", "/var/lib/zookeeper/data/version-2").stdout
-    with every_write_kept(zk):
+    with assert_no_write_lost(zk):
         machine = zk.followers()[0]
         machine.shut_down()
         machine.power_on()
-        zk.wait_serving(3, FRESH)
+        zk.wait_serving(3, FIRST_BOOT_TIMEOUT_SECONDS)
     assert applied.plan() == {}
     applied.destroyed()
 
 
-def replaced_one_by_one(applied: Applied) -> None:
+def replaced_one_by_one(applied: ExampleStack) -> None:
     """Apply a change while a client writes, and check that the instances are replaced one by one."""
     zk, story = applied.group, applied.region.story
     old, told = set(zk.living), len(story)
-    with every_write_kept(zk):
+    with assert_no_write_lost(zk):
         applied.apply()
-        zk.wait_until(lambda: not old & set(zk.living), "every instance is replaced", 2 * FRESH)
-        zk.wait_serving(3, FRESH)
+        zk.wait_until(lambda: not old & set(zk.living), "every instance is replaced", 2 * FIRST_BOOT_TIMEOUT_SECONDS)
+        zk.wait_serving(3, FIRST_BOOT_TIMEOUT_SECONDS)
     assert fewest_in_service(story[told:], 3) == 3, "a successor serves before its predecessor is taken"

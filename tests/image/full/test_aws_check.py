@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab.full.check import play
+from tests.lab.full.check import run_check_in_region
 from tests.lab.full.region import FullRegion
 from tests.lab.iam import ACCOUNT
 from tests.tools.aws_check.stack import CHECKS
@@ -23,7 +23,7 @@ def reports(region: FullRegion) -> set[Path]:
 def test_it_makes_an_ensemble_kills_the_leader_reports_and_removes_everything(full_region: FullRegion) -> None:
     assert full_region.image is not None
     before, refused = reports(full_region), list(full_region.gateway.refused)
-    assert play(full_region, ["--ami", full_region.register(full_region.image), "--only", "kill"]) == 0
+    assert run_check_in_region(full_region, ["--ami", full_region.register(full_region.image), "--only", "kill"]) == 0
     # The client still asks for addresses while Terraform takes its rights away. Two commands are refused on purpose.
     full_region.gateway.refused[:] = refused + [
         call for call in full_region.gateway.refused[len(refused) :] if "-client-" not in call and "ssm:SendCommand" not in call
@@ -42,7 +42,7 @@ def test_it_makes_an_ensemble_kills_the_leader_reports_and_removes_everything(fu
 def failed_check(region: FullRegion, ami: str, only: str) -> Path:
     """Play a check that must fail and leave nothing in the account, and return its report."""
     before, refused = reports(region), list(region.gateway.refused)
-    assert play(region, ["--ami", ami, "--only", only]) == 1
+    assert run_check_in_region(region, ["--ami", ami, "--only", only]) == 1
     region.gateway.refused[:] = refused
     (file,) = reports(region) - before
     ours = [{"Name": "tag:zkboot:check", "Values": [file.stem]}]

@@ -5,12 +5,12 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.image.full.units import shown
-from tests.lab.backups import MANIFEST, names, prefix
+from tests.image.full.units import unit_property
+from tests.lab.backups import MANIFEST_SUFFIX, backup_key_prefix, list_backup_names
 from tests.lab.full.machine import FullMachine
 from tests.lab.group import Group
 from tests.lab.region import BUCKET
-from tests.lab.story import every_write_kept
+from tests.lab.scenario_helpers import assert_no_write_lost
 
 LONG = 300.0  # seconds
 BACKUP, DRILL = "zkboot-backup", "zkboot-drill"
@@ -54,7 +54,7 @@ def told(zk: Group, unit: str) -> str:
 
 
 def forget(zk: Group) -> None:
-    for key in zk.region.objects(prefix(zk)):
+    for key in zk.region.objects(backup_key_prefix(zk)):
         zk.region.client("s3").delete_object(Bucket=BUCKET, Key=key)
 
 
@@ -63,29 +63,31 @@ def expect_well(zk: Group) -> None:
     for machine in machines(zk):
         for unit in (BACKUP, DRILL):
             zk.wait_until(
-                lambda unit=unit, machine=machine: shown(machine, f"{unit}.service", "ActiveState") == "ActiveState=inactive",
+                lambda unit=unit, machine=machine: (
+                    unit_property(machine, f"{unit}.service", "ActiveState") == "ActiveState=inactive"
+                ),
                 "the look ends",
                 LONG,
             )
-            assert shown(machine, f"{unit}.service", "Result") == "Result=success"
-            assert shown(machine, f"{unit}.timer", "ActiveState") == "ActiveState=active"
+            assert unit_property(machine, f"{unit}.service", "Result") == "Result=success"
+            assert unit_property(machine, f"{unit}.timer", "ActiveState") == "ActiveState=active"
     assert not zk.region.gateway.refused
 
 
 def test_the_first_boot_makes_the_first_backup(zk: Group) -> None:
-    zk.wait_until(lambda: names(zk, ".verified.json"), "there is a backup before the timer has fired")
+    zk.wait_until(lambda: list_backup_names(zk, ".verified.json"), "there is a backup before the timer has fired")
 
 
 def test_a_backup_is_made_read_back_and_drilled(zk: Group, soon: None) -> None:
     forget(zk)
-    with every_write_kept(zk):
+    with assert_no_write_lost(zk):
         look(zk, BACKUP)
-        zk.wait_until(lambda: names(zk, ".verified.json"), "a backup is made, and read back", LONG)
+        zk.wait_until(lambda: list_backup_names(zk, ".verified.json"), "a backup is made, and read back", LONG)
         look(zk, DRILL)
-        zk.wait_until(lambda: names(zk, ".drilled.json"), "a server is started from it", LONG)
+        zk.wait_until(lambda: list_backup_names(zk, ".drilled.json"), "a server is started from it", LONG)
     expect_well(zk)
-    (name,) = names(zk)
-    assert names(zk, ".verified.json") == names(zk, ".drilled.json") == {name}
+    (name,) = list_backup_names(zk)
+    assert list_backup_names(zk, ".verified.json") == list_backup_names(zk, ".drilled.json") == {name}
     assert f"verified {name} to its last record" in told(zk, BACKUP)
     assert f"drilled {name}: a server started from it" in told(zk, DRILL)
     assert not [m for m in machines(zk) if m.run("ls", "/var/lib/zkboot/drill").returncode == 0], "nothing of the drill is left"
@@ -100,14 +102,16 @@ def test_a_cold_one_stops_and_starts_one_server(zk: Group, soon: None) -> None:
     before = {machine: machine.server_pid for machine in machines(zk)}
     for machine in machines(zk):
         machine.run("sh", "-c", f"cp --preserve {SETTINGS} /run/settings && printf '\n[backup]\nmode = \"cold\"\n' >>{SETTINGS}")
-    with every_write_kept(zk):
+    with assert_no_write_lost(zk):
         look(zk, BACKUP)
-        zk.wait_until(lambda: names(zk, ".verified.json"), "a backup is made, and read back", LONG)
+        zk.wait_until(lambda: list_backup_names(zk, ".verified.json"), "a backup is made, and read back", LONG)
         zk.wait_serving(3, LONG)
     for machine in machines(zk):
         machine.run("mv", "/run/settings", SETTINGS)
     expect_well(zk)
-    (name,) = names(zk)
-    manifest = json.loads(zk.region.client("s3").get_object(Bucket=BUCKET, Key=f"{prefix(zk)}{name}{MANIFEST}")["Body"].read())
+    (name,) = list_backup_names(zk)
+    manifest = json.loads(
+        zk.region.client("s3").get_object(Bucket=BUCKET, Key=f"{backup_key_prefix(zk)}{name}{MANIFEST_SUFFIX}")["Body"].read()
+    )
     assert manifest["mode"] == "cold" and "the server is started again" in told(zk, BACKUP)
     assert len([machine for machine, pid in before.items() if machine.server_pid != pid]) == 1

@@ -5,13 +5,13 @@ from typing import Any
 
 import pytest
 
-from tests.image.cloudinit.members import end_of, three_from_nothing
-from tests.image.cloudinit.story import hold_to, log_of, says
-from tests.image.full.units import RECOVER, TIMER, shown, stop_turns
+from tests.image.cloudinit.boot_log import assert_boot_log, read_boot_log, required_line
+from tests.image.cloudinit.members import assert_creation_logs, wait_for_boot_end
+from tests.image.full.units import RECOVER_SERVICE, RECOVER_TIMER, stop_cycles, unit_property
 from tests.lab.full.machine import FullMachine
 from tests.lab.full.region import FullRegion
 from tests.lab.group import Group
-from tests.lab.settings import FASTER
+from tests.lab.settings import FAST_SETTINGS
 from zkboot import __version__
 from zkboot.host import timers
 
@@ -21,15 +21,15 @@ BOOT = 240.0  # seconds
 def test_three_from_nothing(ensemble: Group) -> None:
     first = list(ensemble.machines.values())[:3]
     for machine in first:
-        end_of(machine, ensemble)
+        wait_for_boot_end(machine, ensemble)
     if set(first) <= set(ensemble.living):
-        three_from_nothing(ensemble)
+        assert_creation_logs(ensemble)
 
 
 def test_recovery_has_the_interval_of_the_settings(zk: Group) -> None:
     for machine in zk.living:
         assert isinstance(machine, FullMachine)
-        interval = f"OnUnitActiveUSec={FASTER['timing']['recover_interval']}s"
+        interval = f"OnUnitActiveUSec={FAST_SETTINGS['timing']['recover_interval']}s"
         assert timing_of_recovery(machine) == {"ActiveState=active", "UnitFileState=enabled", interval}
 
 
@@ -38,7 +38,7 @@ def test_the_commands_run_again_change_nothing(zk: Group) -> None:
     assert isinstance(machine, FullMachine)
     pid, members = machine.server_pid, zk.members()
     # Otherwise the command would wait for a turn of the timer, and its output would say so.
-    stop_turns(zk, machine)
+    stop_cycles(zk, machine)
     done = machine.run("sh", "/var/lib/cloud/instance/scripts/runcmd", timeout=300)
     assert done.returncode == 0, done.stdout
     assert [line.split(" ", 1)[1].split(":")[0].split(",")[0] for line in done.stdout.splitlines()] == [
@@ -53,14 +53,16 @@ def test_a_reboot_in_the_middle_of_the_first_boot(full_region: FullRegion) -> No
     """cloud-init runs the user data's commands only once. Recovery does the steps that they had not reached."""
     group, machine = alone(full_region, "cut", {"aws": {"proxy": "http://10.77.0.2:9"}})
     waits = "the proxy http://10.77.0.2:9 does not answer: Connection refused; start the proxy, let this node"
-    full_region.wait_until(lambda: waits in "".join(log_of(machine)), "its first boot waits for the proxy", BOOT)
+    full_region.wait_until(lambda: waits in "".join(read_boot_log(machine)), "its first boot waits for the proxy", BOOT)
     machine.power_cut()
     machine.power_on()
-    full_region.wait_until(lambda: machine.init and "=active" in shown(machine, TIMER, "ActiveState"), "recovery is on", BOOT)
+    full_region.wait_until(
+        lambda: machine.init and "=active" in unit_property(machine, RECOVER_TIMER, "ActiveState"), "recovery is on", BOOT
+    )
     machine.run("sed", "--in-place", "/^proxy = /d", "/etc/zkboot/zkboot.toml")
-    machine.run("systemctl", "restart", RECOVER)  # a running turn still has the former settings
+    machine.run("systemctl", "restart", RECOVER_SERVICE)  # a running turn still has the former settings
     serves_turn_by_turn(group, machine)
-    assert "=enabled" in shown(machine, timers.STREAM_SERVICE, "UnitFileState"), "its transactions are sent"
+    assert "=enabled" in unit_property(machine, timers.STREAM_SERVICE, "UnitFileState"), "its transactions are sent"
     group.scale(0)
 
 
@@ -69,11 +71,11 @@ def test_a_boot_with_a_wrong_setting_and_what_happens_once_it_is_mended(full_reg
     # The timer has the image's interval, because no other interval could be read.
     settings = {"zookeeper": {"tick_time": "300"}, "timing": {"recover_interval": 60}}
     group, machine = alone(full_region, "wrong", settings)
-    full_region.wait_until(lambda: "names each problem" in "".join(log_of(machine)[-1:]), "its boot has ended", BOOT)
-    hold_to(
+    full_region.wait_until(lambda: "names each problem" in "".join(read_boot_log(machine)[-1:]), "its boot has ended", BOOT)
+    assert_boot_log(
         machine,
-        says(r'/etc/zkboot/zkboot\.toml:\d+: zookeeper\.tick_time: must be a whole number, not "300"'),
-        says(
+        required_line(r'/etc/zkboot/zkboot\.toml:\d+: zookeeper\.tick_time: must be a whole number, not "300"'),
+        required_line(
             r"no server is started: the settings cannot be used; `zkboot config` names each problem\. "
             r"Recovery checks every minute whether the settings are corrected"
         ),
@@ -103,7 +105,7 @@ def serves_turn_by_turn(group: Group, machine: FullMachine) -> None:
     """
 
     def after_a_turn() -> bool:
-        machine.run("systemctl", "start", RECOVER)
+        machine.run("systemctl", "start", RECOVER_SERVICE)
         return group.in_service(1) and group.serving(1)
 
     group.wait_until(after_a_turn, f"{machine} serves and is in service", BOOT)
@@ -111,5 +113,5 @@ def serves_turn_by_turn(group: Group, machine: FullMachine) -> None:
 
 def timing_of_recovery(machine: FullMachine) -> set[str]:
     """Return whether the timer runs now and after the next boot, and how often it starts recovery."""
-    told = machine.run("systemctl", "show", "--property=ActiveState,UnitFileState,TimersMonotonic", TIMER).stdout
+    told = machine.run("systemctl", "show", "--property=ActiveState,UnitFileState,TimersMonotonic", RECOVER_TIMER).stdout
     return set(re.findall(r"ActiveState=\w+|UnitFileState=\w+|OnUnitActiveUSec=\w+", told))

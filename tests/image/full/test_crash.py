@@ -12,10 +12,10 @@ import pytest
 
 from tests.lab import processes
 from tests.lab.full import cgroups
-from tests.lab.full.down import down
+from tests.lab.full.down import tear_down
 from tests.lab.full.ec2 import Image
 from tests.lab.machines import CHECKOUT
-from tests.lab.region import LAB
+from tests.lab.region import LAB_DIR
 
 # One instance with a data volume, from the image that the command line names.
 LAB_OF_ONE = """
@@ -45,18 +45,18 @@ def lab(golden: Image) -> "Iterator[subprocess.Popen[str]]":
 def test_a_killed_lab_leaves_nothing(lab: "subprocess.Popen[str]", hypervisor_too: bool) -> None:
     assert lab.stdout is not None
     root = Path(lab.stdout.readline().strip())
-    nspawn = processes.pid_of(root / "nspawn.pid")
-    hypervisor = processes.stat(nspawn)[1]
+    nspawn = processes.read_pid_file(root / "nspawn.pid")
+    hypervisor = processes.state_and_parent(nspawn)[1]
     assert root.name in Path(f"/proc/{hypervisor}/mountinfo").read_text()
     os.kill(lab.pid, signal.SIGKILL)
     if hypervisor_too:
         os.kill(hypervisor, signal.SIGKILL)
     lab.wait()
-    until(lambda: not processes.alive(nspawn) and not processes.alive(hypervisor), "the container has ended")
+    until(lambda: not processes.is_alive(nspawn) and not processes.is_alive(hypervisor), "the container has ended")
     said: list[str] = []
-    assert down(said.append), said
-    assert not root.exists() and not (cgroups.top() / root.parent.name).exists()
-    assert str(LAB) not in Path("/proc/self/mountinfo").read_text()
+    assert tear_down(said.append), said
+    assert not root.exists() and not (cgroups.lab_cgroup() / root.parent.name).exists()
+    assert str(LAB_DIR) not in Path("/proc/self/mountinfo").read_text()
     until(lambda: str(root)[-63:] not in loops(), "the loop device is free")
 
 

@@ -21,14 +21,14 @@ import pytest
 from kazoo.security import make_acl
 
 from tests.lab import break_in, ensemble, vault
-from tests.lab.alarms import alarms
+from tests.lab.alarms import load_alarms
 from tests.lab.errors import NotPossibleHere
-from tests.lab.full.apply import Applied
-from tests.lab.full.copies import Copies
+from tests.lab.full.apply import ExampleStack
+from tests.lab.full.copies import CopyBucketStack
 from tests.lab.full.region import FullRegion
 from tests.lab.group import Group
 from tests.lab.iam import ACCOUNT, OTHER_ADMIN_KEY
-from tests.lab.story import hear, record
+from tests.lab.scenario_helpers import read_cluster_record, wait_for_log_line
 from zkboot.stream import segments
 from zkboot.text import format_time
 
@@ -49,22 +49,22 @@ class Walk:
 
     def __init__(self, region: FullRegion, root: Path) -> None:
         self.region, self.root = region, root
-        self.stacks: dict[str, Applied] = {}
+        self.stacks: dict[str, ExampleStack] = {}
         self.stack(HOME)
-        self.copies = Copies(region, root / "copies", COPIES, THERE)
+        self.copies = CopyBucketStack(region, root / "copies", COPIES, THERE)
         self.applying: dict[str, Future[str]] = {}
         self.production = ""  # the place of its first bucket
         self.ids: dict[str, str] = {}
-        self.began: break_in.Beginning | None = None
+        self.began: break_in.BreakInStart | None = None
         trust = {"Statement": [{"Effect": "Allow", "Principal": {"AWS": ACCOUNT}, "Action": "sts:AssumeRole"}]}
         region.client("iam").create_role(RoleName="oncall", AssumeRolePolicyDocument=json.dumps(trust))
 
-    def stack(self, name: str, **arguments: Any) -> Applied:
+    def stack(self, name: str, **arguments: Any) -> ExampleStack:
         """Return a stack of one instance, with these further arguments. Nothing is applied yet."""
         if name not in self.stacks:
             cluster, aws_region = (name, HOME) if name == "staging" else ("orders", name)
             cidr = f"10.77.{128 + 16 * len(self.stacks)}.0/20"
-            self.stacks[name] = Applied(self.region, self.root / name, cluster, aws_region=aws_region, cidr=cidr)
+            self.stacks[name] = ExampleStack(self.region, self.root / name, cluster, aws_region=aws_region, cidr=cidr)
             self.stacks[name].change(dns=None, initial_size=1, min_size=0)
         self.stacks[name].change(**arguments)
         return self.stacks[name]
@@ -85,7 +85,7 @@ class Walk:
         aws = {"AWS_REGION": aws_region, "AWS_ENDPOINT_URL": self.region.endpoint, "AWS_EC2_METADATA_DISABLED": "true"}
         done = subprocess.run(
             [sys.executable, "-m", *shlex.split(line)],
-            env={**os.environ, **aws, **break_in.credentials(self.region, ONCALL)},
+            env={**os.environ, **aws, **break_in.role_credentials(self.region, ONCALL)},
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
@@ -107,7 +107,7 @@ def apply_the_later_stacks(walk: Walk) -> None:
         walk.stack(name, desired_capacity=0, **arguments)
 
     def with_a_new_copy() -> str:
-        new_copies = Copies(walk.region, walk.root / "new-copies", f"new-{COPIES}", THERE)
+        new_copies = CopyBucketStack(walk.region, walk.root / "new-copies", f"new-{COPIES}", THERE)
         new_copies.apply(writers={"orders": [role(CLEAN)]}, readers={"orders": [ONCALL]})
         return walk.stack(CLEAN, **new_copies.for_stacks()).apply()
 
@@ -139,7 +139,7 @@ def copied(walk: Walk, zk: Group, bucket: str = COPIES) -> None:
     """Wait until the second bucket has all that was written."""
     with ensemble.client(zk.leader().address) as session:
         last = session.set("/configs", b"").mzxid
-    cluster_id, s3 = record(zk)["cluster_id"], walk.region.client("s3", THERE, OTHER_ADMIN_KEY)
+    cluster_id, s3 = read_cluster_record(zk)["cluster_id"], walk.region.client("s3", THERE, OTHER_ADMIN_KEY)
 
     def has_all() -> bool:
         pages = s3.get_paginator("list_objects_v2").paginate(Bucket=bucket, Prefix=f"streams/orders/{cluster_id}/")
@@ -151,7 +151,7 @@ def copied(walk: Walk, zk: Group, bucket: str = COPIES) -> None:
 
 def halted(walk: Walk, name: str, place: str = PLACE) -> None:
     (machine,) = walk.region.wait_until(lambda: walk.zk(name).living, "an instance is launched", PATIENCE)
-    print(hear(machine, f"{NO_RECORD}, but there is .* add `--from {place}`", walk.region, PATIENCE))
+    print(wait_for_log_line(machine, f"{NO_RECORD}, but there is .* add `--from {place}`", walk.region, PATIENCE))
 
 
 def timer_fires(zk: Group) -> None:
@@ -162,12 +162,12 @@ def timer_fires(zk: Group) -> None:
 
 def expect_alarm_moved(zk: Group, fires: bool) -> None:
     """Wait until the figures that arrive in CloudWatch from now on make the alarm fire, or let it rest."""
-    alarm, logs, since = alarms()["moved"], zk.region.client("logs", zk.plan.aws_region), int(1000 * time.time())
+    alarm, logs, since = load_alarms()["moved"], zk.region.client("logs", zk.plan.aws_region), int(1000 * time.time())
 
     def as_expected() -> bool:
         events = logs.filter_log_events(logGroupName="/zkboot/orders", startTime=since)["events"]
         figures = [json.loads(event["message"]) for event in events if f'"{alarm.metric}"' in event["message"]]
-        return bool(figures) and alarm.rings("orders", [figures[-1:]] * alarm.minutes) == fires
+        return bool(figures) and alarm.fires("orders", [figures[-1:]] * alarm.minutes) == fires
 
     zk.wait_until(as_expected, f"the alarm moved {'fires' if fires else 'rests'}", PATIENCE)
     assert zk.region.client("cloudwatch", zk.plan.aws_region).describe_alarms(AlarmNames=["zkboot-orders-moved"])["MetricAlarms"]
@@ -193,7 +193,7 @@ def prepare_a_copy(walk: Walk) -> None:
 
 def check_the_copy(walk: Walk) -> None:
     zk = walk.zk(HOME)
-    walk.ids[HOME] = record(zk)["cluster_id"]
+    walk.ids[HOME] = read_cluster_record(zk)["cluster_id"]
     apply_the_later_stacks(walk)
     with ensemble.client(zk.leader().address) as session:
         session.ensure_path("/configs/app")
@@ -209,11 +209,11 @@ def a_copy_for_staging(walk: Walk) -> None:
     launch(walk, "staging")
     staging = walk.zk("staging")
     staging.wait_serving(1, PATIENCE)
-    own = record(staging)["cluster_id"]
+    own = read_cluster_record(staging)["cluster_id"]
     walk.turn_to("staging")
     told = walk.type(f"zkboot restore --from {walk.production} --replace-live --cluster staging --confirm staging")
     assert "may hold secrets and addresses of orders" in told and "cannot read or change the znode '/kafka'" in told
-    assert names(staging) == {"app", "after-the-backup"} and record(staging)["cluster_id"] == own
+    assert names(staging) == {"app", "after-the-backup"} and read_cluster_record(staging)["cluster_id"] == own
     staging.scale(0)
 
 
@@ -229,7 +229,7 @@ def restore_in_the_other_region(walk: Walk) -> None:
     told = walk.type(f"zkboot restore --from {PLACE} --cluster orders --region {THERE} --confirm orders")
     new = walk.zk(THERE)
     new.wait_serving(1, PATIENCE)
-    walk.ids[THERE] = record(new)["cluster_id"]
+    walk.ids[THERE] = read_cluster_record(new)["cluster_id"]
     assert names(new) == {"app", "after-the-backup"} and walk.ids[THERE] != walk.ids[HOME] and "nothing was lost" not in told
     write(new, "/configs/only-new")
     copied(walk, new)
@@ -288,21 +288,21 @@ def restore_after_the_move(walk: Walk) -> None:
     assert "; nothing was lost" in walk.type(f"{restore} --of {walk.ids[HOME]} --planned-move")
     new = walk.zk(THIRD)
     new.wait_serving(1, PATIENCE)
-    walk.ids[THIRD] = record(new)["cluster_id"]
+    walk.ids[THIRD] = read_cluster_record(new)["cluster_id"]
     with ensemble.client(new.leader().address) as session:
         assert session.create("/queue/n-", sequence=True) == "/queue/n-0000000001"
 
 
 def a_break_in(walk: Walk) -> None:
-    walk.began = break_in.under_writes(walk.zk(THIRD))
+    walk.began = break_in.start_break_in_under_writes(walk.zk(THIRD))
     delete_bucket_and_instances(walk.zk(THIRD))
-    break_in.spoil_copies(walk.region, role(THIRD), COPIES, "orders")
+    break_in.corrupt_copies(walk.region, role(THIRD), COPIES, "orders")
 
 
 def find_the_last_whole_copy(walk: Walk) -> None:
     assert walk.began is not None
     walk.copies.apply(writers={}, readers={"orders": [ONCALL, role(CLEAN)]})
-    walk.allow(json.dumps({"Version": "2012-10-17", "Statement": vault.reading(COPIES, "orders")}))
+    walk.allow(json.dumps({"Version": "2012-10-17", "Statement": vault.read_statements(COPIES, "orders")}))
     walk.type(f"zkboot verify --from {PLACE}", code=1)
     then = f"--from {PLACE} --as-of {format_time(walk.began.second)}"
     assert "verified" in walk.type(f"zkboot verify {then}")
@@ -321,12 +321,12 @@ def replace_its_data(walk: Walk) -> None:
     walk.type(f"zkboot restore {then} --replace-live --cluster orders --confirm orders", aws_region=CLEAN)
     lost = walk.began.lost_seconds(walk.zk(CLEAN))
     print(f"the writes of {lost:.2f} s before the break-in are lost, with a load of {os.getloadavg()[0]:.1f}")
-    assert 0 < lost <= break_in.PROMISED and names(walk.zk(CLEAN)) == {"app", "after-the-backup", "only-new"}
+    assert 0 < lost <= break_in.MAX_LOSS_SECONDS and names(walk.zk(CLEAN)) == {"app", "after-the-backup", "only-new"}
 
 
 def a_mistake(walk: Walk) -> None:
     zk = walk.zk(CLEAN)
-    walk.ids[CLEAN] = record(zk)["cluster_id"]
+    walk.ids[CLEAN] = read_cluster_record(zk)["cluster_id"]
     write(zk, "/configs/before-the-mistake")
     copied(walk, zk, f"new-{COPIES}")
     delete_bucket_and_instances(zk)
@@ -340,7 +340,7 @@ def apply_the_stack_again(walk: Walk) -> None:
     halted(walk, CLEAN, place)
     walk.type(f"zkboot restore --from {place} --cluster orders --region {CLEAN} --confirm orders")
     zk.wait_serving(1, PATIENCE)
-    assert "before-the-mistake" in names(zk) and record(zk)["cluster_id"] == walk.ids[CLEAN]
+    assert "before-the-mistake" in names(zk) and read_cluster_record(zk)["cluster_id"] == walk.ids[CLEAN]
     zk.scale(0)
 
 

@@ -8,8 +8,8 @@ import pytest
 from tests.lab.full.machine import FullMachine
 from tests.lab.full.region import FullRegion
 from tests.lab.group import Group
-from tests.lab.isolation import ip
-from tests.lab.story import every_write_kept
+from tests.lab.isolation import run_ip_commands
+from tests.lab.scenario_helpers import assert_no_write_lost
 
 SYS_RESOURCE = 24  # capability.h
 CURL_TIMED_OUT = 28
@@ -86,14 +86,14 @@ def test_a_reboot_needs_no_metadata_service_and_runs_no_first_boot_again(zk: Gro
     machine = followers(zk)[0]
     told = machine.file("/var/log/cloud-init-output.log")
     running = machine.init
-    with every_write_kept(zk):
+    with assert_no_write_lost(zk):
         zk.region.metadata_outage(machine)
         try:
             machine.run("systemctl", "reboot")
             zk.wait_until(lambda: machine.init not in (0, running), "it boots again")
             zk.wait_until(machine.answer, "its server serves again")
         finally:
-            zk.region.metadata_back(machine)
+            zk.region.end_metadata_outage(machine)
         zk.wait_serving(3)
     assert "zkboot" not in machine.file("/var/log/cloud-init-output.log").removeprefix(told)
     assert not machine.volume or "e2fsck: zookeeper: clean" in machine.run("journalctl", "--boot", "--unit=zkboot-volume").stdout
@@ -108,7 +108,7 @@ def test_the_rename_of_a_configuration_outlives_a_power_cut(zk: Group) -> None:
 
 
 def test_each_voter_sends_its_transactions(zk: Group) -> None:
-    with every_write_kept(zk):
+    with assert_no_write_lost(zk):
         zk.wait_until(lambda: {name[-4:] for name in zk.region.objects("streams/")} >= {"1.gz", "2.gz", "3.gz"}, "all three send")
     for machine in followers(zk):
         shown = machine.run("systemctl", "show", "--property=ActiveState,NRestarts", "zkboot-stream.service").stdout
@@ -128,7 +128,7 @@ def test_a_fixed_memory_limit_is_twice_what_the_unit_has_needed(zk: Group, unit:
 
 def test_no_route_leads_out_of_the_region(zk: Group) -> None:
     """This thread is in the network of the instances' gateway."""
-    assert [route.split()[:3] for route in ip("route show").splitlines()] == [["10.77.0.0/16", "dev", "lab"]]
+    assert [route.split()[:3] for route in run_ip_commands("route show").splitlines()] == [["10.77.0.0/16", "dev", "lab"]]
 
 
 def test_an_address_without_an_instance_is_silent(zk: Group) -> None:

@@ -2,15 +2,15 @@
 
 import pytest
 
-from tests.lab.full.stories import STORIES, Story
+from tests.lab.full.scenario_list import SCENARIOS, Scenario
 from tests.lab.group import Group
-from tests.lab.story import created_once
+from tests.lab.scenario_helpers import assert_generation_created
 
 SHORT = ("all",)  # the stories that `make test-slow` plays
 
 
 def test_fresh(zk: Group) -> None:
-    created_once(zk)
+    assert_generation_created(zk)
     assert not zk.region.gateway.refused, "the policy that Terraform attaches is enough"
     for machine in zk.living:
         status = machine.run("cloud-init", "status").stdout
@@ -20,8 +20,8 @@ def test_fresh(zk: Group) -> None:
 
 @pytest.mark.parametrize(
     "story",
-    [story if story.name in SHORT else pytest.param(story, marks=pytest.mark.long) for story in STORIES],
+    [story if story.name in SHORT else pytest.param(story, marks=pytest.mark.long) for story in SCENARIOS],
     ids=lambda s: s.name,
 )
-def test_story(zk: Group, story: Story) -> None:
+def test_story(zk: Group, story: Scenario) -> None:
     story.tell(zk)

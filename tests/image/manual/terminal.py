@@ -17,22 +17,22 @@ from pathlib import Path
 
 from tests.lab import isolation
 from tests.lab.errors import NotPossibleHere
-from tests.lab.full.apply import CIDR, PROVIDER
-from tests.lab.full.check import NO_REGISTRY
+from tests.lab.full.apply import CIDR, PROVIDER_SETTINGS
+from tests.lab.full.check import FILESYSTEM_MIRROR_CONFIG
 from tests.lab.full.region import HEAP, FullRegion
 from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET
 from tests.lab.machines import CHECKOUT
 from tests.lab.manual import code_lines
 from tests.lab.region import REGION
-from tests.lab.settings import FASTER, PATIENT, merged
-from tests.lab.terraform import NoTerraform, copied
+from tests.lab.settings import FAST_SETTINGS, LONG_TIMEOUTS, deep_merge
+from tests.lab.terraform import NoTerraform, copy_and_init_module
 
-PATIENCE = 900.0  # seconds for one command
-SMALL = "examples/small"
+COMMAND_TIMEOUT_SECONDS = 900.0  # seconds for one command
+SMALL_EXAMPLE = "examples/small"
 OWN_ROOT = "../orders"  # the README's folder with the `module` block
 
 
-def commands(text: str) -> Iterator[str]:
+def shell_commands(text: str) -> Iterator[str]:
     """Yield the commands in the text's `sh` blocks. A command goes on while a quote is open, and after a pipe."""
     command = ""
     for line in (line for line in code_lines(text, "sh") if not line.startswith("# ")):
@@ -54,12 +54,12 @@ class Terminal:
             raise NotPossibleHere("NO AWS CLI 2: install it to have the manual typed")
         self.region, self.answers, self.checkout = region, answers, home / "zkboot"
         try:
-            stack = copied(self.checkout, SMALL)
+            stack = copy_and_init_module(self.checkout, SMALL_EXAMPLE)
         except NoTerraform as error:
             raise NotPossibleHere(str(error)) from None
         # The region's network does not lead to a registry, so the typed `init` finds the provider in a mirror.
         (stack.folder / ".terraform").rename(home / "mirror")
-        (home / "terraform.rc").write_text(NO_REGISTRY.format(home / "mirror/providers"))
+        (home / "terraform.rc").write_text(FILESYSTEM_MIRROR_CONFIG.format(home / "mirror/providers"))
         keys = f"aws_access_key_id = {ADMIN_KEY}\naws_secret_access_key = {ADMIN_SECRET}"
         (home / "aws").write_text(f"[profile sandbox]\nregion = {REGION}\n{keys}\n")
         self.environment = {
@@ -78,14 +78,16 @@ class Terminal:
 
     def _adapt_stacks(self) -> None:
         """Tell both stacks where the region's AWS is, and make their instances as fast and small as the lab's."""
-        settings = merged({"aws": {"endpoint_url": self.region.endpoint}, "zookeeper": {"heap": HEAP}}, merged(FASTER, PATIENT))
+        settings = deep_merge(
+            {"aws": {"endpoint_url": self.region.endpoint}, "zookeeper": {"heap": HEAP}}, deep_merge(FAST_SETTINGS, LONG_TIMEOUTS)
+        )
         arguments = {"settings": settings, **({"data_volume": None} if self.region.no_volumes else {})}
         override = {"module": {"zookeeper": arguments}}
         for name, content in {
-            f"{OWN_ROOT}/lab.tf.json": {"provider": {"aws": PROVIDER}},
+            f"{OWN_ROOT}/lab.tf.json": {"provider": {"aws": PROVIDER_SETTINGS}},
             f"{OWN_ROOT}/lab_override.tf.json": override,
-            f"terraform/{SMALL}/lab_override.tf.json": {"provider": {"aws": PROVIDER}, **override},
-            f"terraform/{SMALL}/lab.auto.tfvars.json": {"cidr": CIDR},
+            f"terraform/{SMALL_EXAMPLE}/lab_override.tf.json": {"provider": {"aws": PROVIDER_SETTINGS}, **override},
+            f"terraform/{SMALL_EXAMPLE}/lab.auto.tfvars.json": {"cidr": CIDR},
         }.items():
             self.save(name, json.dumps(content))
 
@@ -127,7 +129,7 @@ class Terminal:
 
     def _watch(self, screen: int, until: str) -> str:
         """Read the screen and answer each prompt, until the command has ended or has shown `until`."""
-        shown, deadline = "", time.monotonic() + PATIENCE
+        shown, deadline = "", time.monotonic() + COMMAND_TIMEOUT_SECONDS
         with suppress(OSError):  # Linux reports this when the command has ended
             while not (until and re.search(until, shown)):
                 assert select.select([screen], [], [], max(deadline - time.monotonic(), 0))[0], f"no end after: {shown[-3000:]}"

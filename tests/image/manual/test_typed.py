@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from moto.servicequotas.responses import ServiceQuotasResponse
 
-from tests.image.manual.terminal import Terminal, commands
+from tests.image.manual.terminal import Terminal, shell_commands
 from tests.lab import ensemble
 from tests.lab.errors import NotPossibleHere
 from tests.lab.full.ec2 import Image
@@ -46,7 +46,7 @@ class Reader:
         """Save the text's files, whose first line is their name, and type its commands. Returns what the last one has shown."""
         for block in code_blocks(text, "hcl"):
             self.terminal.save(block.splitlines()[0].removeprefix("# "), self._with_own_values(block))
-        shown, steps = "", commands(text)
+        shown, steps = "", shell_commands(text)
         for command in map(self._with_own_values, steps):
             if command.startswith("aws ssm start-session"):  # the lab has no Session Manager, but the same shell
                 self._in_a_shell(command.split()[-1], list(iter(steps.__next__, "exit")))

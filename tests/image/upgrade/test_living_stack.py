@@ -9,17 +9,17 @@ from unittest.mock import patch
 
 import pytest
 
-from tests.image.applying import FRESH, fewest_in_service, serving
+from tests.image.applying import FIRST_BOOT_TIMEOUT_SECONDS, apply_and_wait_serving, fewest_in_service
 from tests.lab import terraform as module
 from tests.lab.ensemble import client
 from tests.lab.full import image
-from tests.lab.full.apply import Applied
+from tests.lab.full.apply import ExampleStack
 from tests.lab.full.ec2 import Image
 from tests.lab.full.region import FullRegion
 from tests.lab.group import Group
 from tests.lab.machines import CHECKOUT
 from tests.lab.region import REGION
-from tests.lab.story import LONG, every_write_kept, record
+from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, assert_no_write_lost, read_cluster_record
 from zkboot.errors import EXIT_DONE
 from zkboot.settings.keys import Timing, Zookeeper
 
@@ -40,14 +40,14 @@ def unpack(commit: str, folder: Path) -> None:
 @pytest.fixture(params=RELEASES)
 def applied(
     request: pytest.FixtureRequest, golden: Image, tmp_path: Path, tmp_path_factory: pytest.TempPathFactory
-) -> Iterator[Applied]:
+) -> Iterator[ExampleStack]:
     """The example of that release with a DNS name, not applied yet."""
     unpack(RELEASES[request.param], former := tmp_path_factory.mktemp("former"))
     with patch.object(image, "CHECKOUT", former):
-        old = image.ensure(print)
+        old = image.ensure_image(print)
     with FullRegion(old) as region:
         with patch.object(module, "CHECKOUT", former):
-            stack = Applied(region, tmp_path, CLUSTER)
+            stack = ExampleStack(region, tmp_path, CLUSTER)
         vpc = {"VPCRegion": REGION, "VPCId": region.client("ec2").describe_vpcs()["Vpcs"][0]["VpcId"]}
         with patch("moto.route53.models.create_route53_zone_id", return_value=ZONE):  # moto's ids lack the Z
             region.client("route53").create_hosted_zone(Name=NAME.partition(".")[2], CallerReference=NAME, VPC=vpc)
@@ -62,7 +62,9 @@ def applied(
 def on_member(zk: Group, *words: str) -> str:
     """Repeat a command until it succeeds: a timer's own may hold the lock."""
     member = zk.followers()[0]
-    return zk.wait_until(lambda: (done := member.zkboot(*words)).returncode == EXIT_DONE and done.stdout, " ".join(words), LONG)
+    return zk.wait_until(
+        lambda: (done := member.zkboot(*words)).returncode == EXIT_DONE and done.stdout, " ".join(words), LONG_TIMEOUT_SECONDS
+    )
 
 
 def named(zk: Group) -> set[str]:
@@ -70,33 +72,35 @@ def named(zk: Group) -> set[str]:
     return {value["Value"] for one in sets if one["Type"] == "A" for value in one["ResourceRecords"]}
 
 
-def replace_image(applied: Applied, ami: str) -> None:
+def replace_image(applied: ExampleStack, ami: str) -> None:
     """Apply the image under writes. The leader is killed while both versions vote."""
     zk, region = applied.group, applied.region
     old, told = set(zk.living), len(region.story)
     on_member(zk, "backup")
     applied.change(ami={"id": ami})
-    with every_write_kept(zk) as ledger:
+    with assert_no_write_lost(zk) as ledger:
         assert ", 0 destroyed" in applied.apply()
-        zk.wait_until(lambda: old - set(zk.living), "the first member is replaced", 2 * FRESH)
+        zk.wait_until(lambda: old - set(zk.living), "the first member is replaced", 2 * FIRST_BOOT_TIMEOUT_SECONDS)
         zk.leader().kill_server()
         print(applied.zkboot(*WAIT))
         assert [region.image_of(machine) for machine in zk.living] == [ami] * 3
     print(ledger.report)
-    assert fewest_in_service(region.story[told:], 3) == 3 and record(zk)["generation"] == 1
+    assert fewest_in_service(region.story[told:], 3) == 3 and read_cluster_record(zk)["generation"] == 1
     zk.wait_until(
-        lambda: named(zk) == {machine.address for machine in zk.living}, "all DNS records lead to the new members", LONG
+        lambda: named(zk) == {machine.address for machine in zk.living},
+        "all DNS records lead to the new members",
+        LONG_TIMEOUT_SECONDS,
     )
 
 
-def test_upgrade_under_writes_and_back(applied: Applied, golden: Image, tmp_path: Path) -> None:
-    zk, region = serving(applied), applied.region
+def test_upgrade_under_writes_and_back(applied: ExampleStack, golden: Image, tmp_path: Path) -> None:
+    zk, region = apply_and_wait_serving(applied), applied.region
     old = region.image_of(zk.leader())
     print(applied.zkboot(*WAIT))
 
     for file in tmp_path.glob("terraform/*.tf"):
         file.unlink()
-    for name in module.NEEDED:  # the example is the user's own configuration, and stays
+    for name in module.MODULE_FOLDERS:  # the example is the user's own configuration, and stays
         left_out = shutil.ignore_patterns("examples", ".terraform*", "*.tfstate*", "*.tfvars")
         shutil.copytree(CHECKOUT / name, tmp_path / name, dirs_exist_ok=True, ignore=left_out)
     applied.get_modules()
@@ -106,12 +110,14 @@ def test_upgrade_under_writes_and_back(applied: Applied, golden: Image, tmp_path
     stopped = zk.followers()[0]  # it leaves a last report and the rest of its log, which 0.7.0 does not know
     stopped.shut_down()
     stopped.power_on()
-    zk.wait_serving(3, FRESH)
+    zk.wait_serving(3, FIRST_BOOT_TIMEOUT_SECONDS)
     replace_image(applied, old)
 
     with client(zk.leader().address) as session:
         session.create("/last")
-    zk.wait_until(lambda: "created" in on_member(zk, "history", "/last"), "it reads the stream of both versions", LONG)
+    zk.wait_until(
+        lambda: "created" in on_member(zk, "history", "/last"), "it reads the stream of both versions", LONG_TIMEOUT_SECONDS
+    )
     on_member(zk, "verify", "--latest", "--drill")
     assert not region.gateway.refused
 

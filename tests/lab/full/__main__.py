@@ -16,8 +16,10 @@ from tests.lab.full.base import BASES
 from tests.lab.isolation import isolate
 from tests.lab.machines import CHECKOUT
 
-INTERRUPTED = 130
-INSTEAD = "The process lab needs no root and runs the same stories: make demo KEEP=1, then python -m tests.lab; make test-long"
+INTERRUPTED_EXIT_CODE = 130
+PROCESS_LAB_HINT = (
+    "The process lab needs no root and runs the same stories: make demo KEEP=1, then python -m tests.lab; make test-long"
+)
 
 
 def main() -> int:
@@ -59,77 +61,88 @@ def main() -> int:
         return 1
 
 
-def run(options: argparse.Namespace) -> int:
+def command_run(options: argparse.Namespace) -> int:
     from tests.lab import interrupts
 
     set_up()
     interrupts.catch()
     try:
-        from tests.lab.full.tell import tell
+        from tests.lab.full.scenario_runner import run_scenarios
 
-        return 0 if tell(options.only, options.keep, BASES[options.base]) else 1
+        return 0 if run_scenarios(options.only, options.keep, BASES[options.base]) else 1
     except KeyboardInterrupt:
         print("\nstopped: the region, its instances and all that ran on them; nothing else was touched")
-        return INTERRUPTED
+        return INTERRUPTED_EXIT_CODE
 
 
-def image(options: argparse.Namespace) -> int:
+def command_image(options: argparse.Namespace) -> int:
     set_up()
-    from tests.lab.full.image import ensure
+    from tests.lab.full.image import ensure_image
 
-    print(ensure(print, chosen=BASES[options.base]).layers[-1])
+    print(ensure_image(print, chosen=BASES[options.base]).layers[-1])
     return 0
 
 
-def check(options: argparse.Namespace) -> int:
+def command_check(options: argparse.Namespace) -> int:
     from tests.lab import interrupts
 
     set_up()
     interrupts.catch()
     try:
-        from tests.lab.full.check import check
+        from tests.lab.full.check import run_aws_check
 
-        return check(options.arguments, options.ami == "ready", BASES[options.base])
+        return run_aws_check(options.arguments, options.ami == "ready", BASES[options.base])
     except KeyboardInterrupt:
-        return INTERRUPTED
+        return INTERRUPTED_EXIT_CODE
 
 
-def down(options: argparse.Namespace) -> int:
-    from tests.lab.full.down import down
+def command_down(options: argparse.Namespace) -> int:
+    from tests.lab.full.down import tear_down
 
-    return 0 if down(print) else 1
+    return 0 if tear_down(print) else 1
 
 
-def shell(options: argparse.Namespace) -> int:
-    from tests.lab.full.shell import enter, instances, line
+def command_shell(options: argparse.Namespace) -> int:
+    from tests.lab.full.shell import enter_instance, format_instance, running_instances
 
-    found = instances()
+    running = running_instances()
     if not options.instance:
-        print("\n".join(line(number, instance) for number, instance in enumerate(found, 1)) or "no instance of the full lab runs")
+        print(
+            "\n".join(format_instance(number, instance) for number, instance in enumerate(running, 1))
+            or "no instance of the full lab runs"
+        )
         return 0
-    return enter(found, options.instance)
+    return enter_instance(running, options.instance)
 
 
-def region(options: argparse.Namespace) -> int:
+def command_region(options: argparse.Namespace) -> int:
     from tests.lab.full.shell import enter_region
 
     return enter_region(options.arguments)
 
 
-def typed(options: argparse.Namespace) -> int:
-    from tests.lab.full.shell import enter_typed
+def command_typed(options: argparse.Namespace) -> int:
+    from tests.lab.full.shell import exec_operator_command
 
-    return enter_typed(options.arguments)
+    return exec_operator_command(options.arguments)
 
 
 def set_up() -> None:
     """Install the tools, then leave this machine's network. Raises LabError if the full lab cannot run here."""
     if subprocess.run([str(CHECKOUT / "tests/setup/lab")], cwd=CHECKOUT, env=os.environ, check=False).returncode:
-        raise LabError(INSTEAD)
+        raise LabError(PROCESS_LAB_HINT)
     isolate()
 
 
-COMMANDS = {"run": run, "image": image, "check": check, "down": down, "shell": shell, "region": region, "typed": typed}
+COMMANDS = {
+    "run": command_run,
+    "image": command_image,
+    "check": command_check,
+    "down": command_down,
+    "shell": command_shell,
+    "region": command_region,
+    "typed": command_typed,
+}
 
 if __name__ == "__main__":
     sys.exit(main())

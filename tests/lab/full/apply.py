@@ -21,26 +21,26 @@ from tests.lab.full.region import HEAP, FullRegion
 from tests.lab.group import Group, GroupPlan
 from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET
 from tests.lab.region import REGION
-from tests.lab.settings import FASTER, merged
-from tests.lab.terraform import NoTerraform, Stack, copied
+from tests.lab.settings import FAST_SETTINGS, deep_merge
+from tests.lab.terraform import NoTerraform, Stack, copy_and_init_module
 from zkboot.aws.imds import OBSERVER_GROUP_SUFFIX
 
 EXAMPLE = "examples/new-vpc"
 CIDR = "10.77.128.0/17"  # beside the subnets of the region's own groups
 # The provider calls S3 Control at ACCOUNT.HOST if it knows the account, and the region's host is an address.
-PROVIDER = {
+PROVIDER_SETTINGS = {
     "skip_credentials_validation": True,
     "skip_metadata_api_check": True,
     "skip_requesting_account_id": True,
     "s3_use_path_style": True,
 }
-SCALE = f"autoscaling set-desired-capacity --region {REGION} --auto-scaling-group-name"
-STACK = "stack"  # the lab's folder of the stack, inside its region's folder
-TYPED = "typed.json"  # how another terminal can run the commands that are typed here
-LAST_LINES = 40
+SCALE_COMMAND = f"autoscaling set-desired-capacity --region {REGION} --auto-scaling-group-name"
+STACK_FOLDER = "stack"  # the lab's folder of the stack, inside its region's folder
+OPERATOR_ENVIRONMENT_FILE = "typed.json"  # how another terminal can run the commands that are typed here
+ERROR_TAIL_LINES = 40
 
 
-class Applied:
+class ExampleStack:
     """The example in its own folder, which also keeps Terraform's state."""
 
     BUCKET = "module.zookeeper.aws_s3_bucket.this[0]"  # `destroy` leaves the bucket if it is not empty
@@ -53,38 +53,40 @@ class Applied:
         self.region, self.cluster, self.aws_region = region, cluster, aws_region
         region.register(region.image, aws_region)
         try:
-            copy = copied(root, EXAMPLE)
+            copy = copy_and_init_module(root, EXAMPLE)
         except NoTerraform as error:
             raise NotPossibleHere(str(error)) from None
         aws = {"AWS_ACCESS_KEY_ID": ADMIN_KEY, "AWS_SECRET_ACCESS_KEY": ADMIN_SECRET, "AWS_EC2_METADATA_DISABLED": "true"}
         here = {"AWS_REGION": aws_region, "AWS_ENDPOINT_URL": region.endpoint}
         variables = {"TF_VAR_cluster": cluster, "TF_VAR_cidr": cidr}
         self._stack = Stack(copy.folder, {**copy.environment, **aws, **here, **variables})
-        self._deployer = deploying.user(region.client("iam"), *deploying.NEW_VPC)
+        self._deployer = deploying.create_deployer(region.client("iam"), *deploying.NEW_VPC_POLICIES)
         self._name = f"zkboot-{cluster}"
-        (root / TYPED).write_text(json.dumps({"folder": str(copy.folder), "environment": {**aws, **here, **variables}}))
+        (root / OPERATOR_ENVIRONMENT_FILE).write_text(
+            json.dumps({"folder": str(copy.folder), "environment": {**aws, **here, **variables}})
+        )
         self._module: dict[str, Any] = {}
         if as_shipped:
             return
-        self.change(settings=merged({"aws": {"endpoint_url": region.endpoint}, "zookeeper": {"heap": HEAP}}, FASTER))
+        self.change(settings=deep_merge({"aws": {"endpoint_url": region.endpoint}, "zookeeper": {"heap": HEAP}}, FAST_SETTINGS))
         if region.no_volumes:
             self.change(data_volume=None, log_volume=None)
 
     def change(self, **arguments: Any) -> None:
         """Change arguments of the module over the example's own. Of an object, only the named parts change."""
-        self._module = merged(self._module, arguments)
-        override = {"provider": {"aws": PROVIDER}, "module": {"zookeeper": self._module}}
+        self._module = deep_merge(self._module, arguments)
+        override = {"provider": {"aws": PROVIDER_SETTINGS}, "module": {"zookeeper": self._module}}
         (self._stack.folder / "lab_override.tf.json").write_text(json.dumps(override, indent=1))
 
     # What an operator types
 
     def get_modules(self) -> None:
         """Do the part of `terraform init` that a newer version of the module needs."""
-        self._well("get")
+        self._terraform_output("get")
 
     def apply(self, *arguments: str) -> str:
         """Run `terraform apply` and return its output."""
-        return self._well("apply", "-auto-approve", "-input=false", *arguments)
+        return self._terraform_output("apply", "-auto-approve", "-input=false", *arguments)
 
     def destroyed(self) -> list[str]:
         """Run `terraform destroy` and return the addresses that it left, without those of the bucket's configuration.
@@ -98,7 +100,7 @@ class Applied:
 
     def uninstall(self) -> None:
         """Destroy all of the module but its bucket, as docs/operations.md says."""
-        self._well("destroy", "-auto-approve", "-input=false", "-target=module.zookeeper.terraform_data.cluster")
+        self._terraform_output("destroy", "-auto-approve", "-input=false", "-target=module.zookeeper.terraform_data.cluster")
 
     def zkboot(self, *arguments: str) -> str:
         """Run `zkboot --cluster` on the operator's machine, and return its output."""
@@ -106,29 +108,31 @@ class Applied:
 
     def forget(self, address: str) -> None:
         """Run `terraform state rm`."""
-        self._well("state", "rm", address)
+        self._terraform_output("state", "rm", address)
 
     def output(self, name: str) -> Any:
-        return json.loads(self._well("output", "-json", name))
+        return json.loads(self._terraform_output("output", "-json", name))
 
     def resources(self) -> list[str]:
         """Return the addresses of the resources in the state that exist in AWS."""
-        listed = self._well("state", "list").split()
+        listed = self._terraform_output("state", "list").split()
         return [address for address in listed if not {"data", "terraform_data"} & set(address.split("."))]
 
     def plan(self, *arguments: str) -> dict[str, dict[str, Any]]:
         """Return what `terraform plan` would change: for each resource, the changing attributes and their present values."""
-        self._well("plan", "-out=plan", "-input=false", *arguments)
-        told = json.loads(self._well("show", "-json", "plan"))
-        changes = {change["address"]: change["change"] for change in told.get("resource_changes", ())}
+        self._terraform_output("plan", "-out=plan", "-input=false", *arguments)
+        plan_json = json.loads(self._terraform_output("show", "-json", "plan"))
+        changes = {change["address"]: change["change"] for change in plan_json.get("resource_changes", ())}
         return {
-            address: differing(change) for address, change in changes.items() if change["actions"] not in (["no-op"], ["read"])
+            address: changed_attributes(change)
+            for address, change in changes.items()
+            if change["actions"] not in (["no-op"], ["read"])
         }
 
     def scale_by_hand(self, size: int) -> None:
         """Run the AWS CLI command in docs/operations.md. Without the AWS CLI, make the same API call."""
         if shutil.which("aws"):
-            self._typed(["aws", *SCALE.split(), self._name, "--desired-capacity", str(size)])
+            self._typed(["aws", *SCALE_COMMAND.split(), self._name, "--desired-capacity", str(size)])
         else:
             client = self.region.client("autoscaling")
             client.set_desired_capacity(AutoScalingGroupName=self._name, DesiredCapacity=size)
@@ -162,15 +166,15 @@ class Applied:
     def _terraform(self, *arguments: str) -> subprocess.CompletedProcess[str]:
         return self._stack._replace(environment={**self._stack.environment, **self._deployer}).run(*arguments)
 
-    def _well(self, *arguments: str) -> str:
+    def _terraform_output(self, *arguments: str) -> str:
         done = self._terraform(*arguments)
         if done.returncode:
             lines = [*done.stdout.splitlines(), *done.stderr.splitlines()]
-            raise LabError(f"terraform {arguments[0]} failed ({done.returncode}):\n" + "\n".join(lines[-LAST_LINES:]))
+            raise LabError(f"terraform {arguments[0]} failed ({done.returncode}):\n" + "\n".join(lines[-ERROR_TAIL_LINES:]))
         return done.stdout
 
 
-def differing(change: Mapping[str, Any]) -> dict[str, Any]:
+def changed_attributes(change: Mapping[str, Any]) -> dict[str, Any]:
     """Return the attributes that one planned change replaces, with their present values ({} if the resource is new)."""
     before, after = change["before"] or {}, change["after"] or {}
     names = before.keys() | after.keys() | change.get("after_unknown", {}).keys()

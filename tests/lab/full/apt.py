@@ -9,9 +9,9 @@ from typing import NamedTuple
 
 from tests.lab.errors import NotPossibleHere
 
-DEBIAN = "http://archive.lab/debian"
-SECURITY = "http://archive.lab/debian-security"
-SOURCES = Path("/etc/apt")
+DEBIAN_URL = "http://archive.lab/debian"
+SECURITY_URL = "http://archive.lab/debian-security"
+APT_DIR = Path("/etc/apt")
 KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg"
 
 
@@ -21,44 +21,44 @@ class Mirrors(NamedTuple):
 
     def place_of(self, url: str) -> str:
         """Replace the lab's name for the archive with the mirror's address. Other addresses stay."""
-        for public, own in ((SECURITY, self.security), (DEBIAN, self.debian)):
+        for public, own in ((SECURITY_URL, self.security), (DEBIAN_URL, self.debian)):
             if url.startswith(public + "/"):
                 return own + url.removeprefix(public)
         return url
 
 
-def mirrors() -> Mirrors:
+def host_mirrors() -> Mirrors:
     """Return the mirrors from this machine's apt configuration.
 
     Raises NotPossibleHere if apt has none (this machine is not a Debian).
     """
-    files = [SOURCES / "sources.list", *sorted((SOURCES / "sources.list.d").glob("*"))]
+    files = [APT_DIR / "sources.list", *sorted((APT_DIR / "sources.list.d").glob("*"))]
     text = "\n".join(file.read_text(errors="replace") for file in files if file.is_file())
     lines = "\n".join(line for line in text.splitlines() if not line.lstrip().startswith("#"))
 
-    def told(name: str) -> str:
-        found = re.search(rf"\bhttps?://\S+/{name}(?=/?(\s|$))", lines)
-        if found is None:
+    def find_mirror(name: str) -> str:
+        match = re.search(rf"\bhttps?://\S+/{name}(?=/?(\s|$))", lines)
+        if match is None:
             raise NotPossibleHere(
                 f"this machine's apt knows no mirror whose address ends with /{name}: the image is built on Debian"
             )
-        return found[0]
+        return match[0]
 
-    return Mirrors(told("debian"), told("debian-security"))
+    return Mirrors(find_mirror("debian"), find_mirror("debian-security"))
 
 
-def sources(where: Mirrors, release: str) -> str:
+def render_sources(where: Mirrors, release: str) -> str:
     """Return the package sources in deb822 format (sources.list(5))."""
     text = f"Types: deb\nURIs: {where.debian}\nSuites: {release} {release}-updates\nComponents: main\nSigned-By: {KEYRING}\n"
     return text + f"\nTypes: deb\nURIs: {where.security}\nSuites: {release}-security\nComponents: main\nSigned-By: {KEYRING}\n"
 
 
-IN_THE_LAB = Mirrors(DEBIAN, SECURITY)
+LAB_MIRRORS = Mirrors(DEBIAN_URL, SECURITY_URL)
 
 
-def leniency() -> tuple[str, ...]:
+def date_check_options() -> tuple[str, ...]:
     """Return this machine's apt settings for the dates in package lists, as lines of apt.conf(5). A frozen mirror needs them."""
-    found: list[str] = []
-    for file in sorted((SOURCES / "apt.conf.d").glob("*")):
-        found += re.findall(r"^\s*(Acquire::Check-(?:Valid-Until|Date)\s+\S+;)", file.read_text(errors="replace"), re.MULTILINE)
-    return tuple(sorted(set(found)))
+    options: list[str] = []
+    for file in sorted((APT_DIR / "apt.conf.d").glob("*")):
+        options += re.findall(r"^\s*(Acquire::Check-(?:Valid-Until|Date)\s+\S+;)", file.read_text(errors="replace"), re.MULTILINE)
+    return tuple(sorted(set(options)))

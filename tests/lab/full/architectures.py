@@ -10,15 +10,15 @@ import sys
 from pathlib import Path
 from typing import NamedTuple
 
-HANDLER = "/usr/lib/binfmt.d/qemu-aarch64.conf"
+BINFMT_HANDLER = "/usr/lib/binfmt.d/qemu-aarch64.conf"
 # Graviton2's core. The emulator's default has pointer authentication, which makes each call of a function slow.
-GRAVITON = "neoverse-n1"
+GRAVITON_CPU = "neoverse-n1"
 # The flag C lets sudo work. The shell waits until its user namespace has ids, and the next program gets root's rights in it.
-WAIT = 'until grep -q . /proc/self/uid_map; do :; done; exec "$@"'
-REGISTER = f"""
+WAIT_FOR_UID_MAP_SCRIPT = 'until grep -q . /proc/self/uid_map; do :; done; exec "$@"'
+REGISTER_BINFMT_SCRIPT = f"""
 mount -t binfmt_misc binfmt_misc /proc/sys/fs/binfmt_misc
-sed 's/$/C/' {HANDLER} >/proc/sys/fs/binfmt_misc/register
-QEMU_CPU={GRAVITON} "$@"
+sed 's/$/C/' {BINFMT_HANDLER} >/proc/sys/fs/binfmt_misc/register
+QEMU_CPU={GRAVITON_CPU} "$@"
 """
 
 
@@ -33,8 +33,21 @@ ARM = Architecture("arm64", "arm64", (sys.executable, "-I", __file__))
 
 
 def main() -> int:
-    apart = ["unshare", "--mount", "--pid", "--kill-child", "--mount-proc", "sh", "-ec", REGISTER, "sh", *sys.argv[1:]]
-    with subprocess.Popen(["unshare", "--user", "sh", "-c", WAIT, "sh", "setpriv", "--pdeathsig", "KILL", *apart]) as process:
+    apart = [
+        "unshare",
+        "--mount",
+        "--pid",
+        "--kill-child",
+        "--mount-proc",
+        "sh",
+        "-ec",
+        REGISTER_BINFMT_SCRIPT,
+        "sh",
+        *sys.argv[1:],
+    ]
+    with subprocess.Popen(
+        ["unshare", "--user", "sh", "-c", WAIT_FOR_UID_MAP_SCRIPT, "sh", "setpriv", "--pdeathsig", "KILL", *apart]
+    ) as process:
         while os.path.samefile(f"/proc/{process.pid}/ns/user", "/proc/self/ns/user"):
             os.sched_yield()
         for name in ("gid_map", "uid_map"):

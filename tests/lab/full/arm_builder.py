@@ -10,9 +10,9 @@ from typing import BinaryIO
 
 from tests.lab.full.architectures import ARM
 from tests.lab.full.machine import FullMachine
-from tests.lab.machines import Site
+from tests.lab.machines import MachineSpec
 
-MOUNT = """
+MOUNT_SCRIPT = """
 read -r plugged
 sysctl --quiet net.ipv4.ip_unprivileged_port_start=22
 mkdir -p disk disk.work merged
@@ -22,7 +22,7 @@ for folder in run tmp; do mount -t tmpfs builder merged/$folder; done
 exec "$@"
 """
 # The standard input closes when the region ends.
-SERVE = """
+SSHD_SCRIPT = """
 mount -t proc proc /proc
 useradd --create-home --shell /bin/bash --password '*' admin
 install --directory /run/sshd /home/admin/.ssh
@@ -34,15 +34,15 @@ read -r ended
 
 
 class ArmBuilder(FullMachine):
-    def __init__(self, site: Site, hostname: str, layers: Iterable[Path], key: str) -> None:
+    def __init__(self, site: MachineSpec, hostname: str, layers: Iterable[Path], key: str) -> None:
         """`key` is the public SSH key of the user admin."""
         super().__init__(site, hostname, layers, "")
         self.environment |= {"KEY": key, "LAYERS": ":".join(reversed(self.layers))}
 
     def _boot(self, log: BinaryIO) -> "subprocess.Popen[bytes]":
-        mounted = ["unshare", "--net", "--mount", "sh", "-ec", MOUNT, "builder"]
+        mounted = ["unshare", "--net", "--mount", "sh", "-ec", MOUNT_SCRIPT, "builder"]
         return subprocess.Popen(
-            [*mounted, *ARM.prefix, "chroot", "merged", "sh", "-ec", SERVE],
+            [*mounted, *ARM.prefix, "chroot", "merged", "sh", "-ec", SSHD_SCRIPT],
             cwd=self.root,
             env=self.environment,
             stdin=subprocess.PIPE,

@@ -14,11 +14,11 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import NamedTuple
 
-from tests.lab.cache import CACHE
+from tests.lab.cache import CACHE_DIR
 from tests.lab.errors import NotPossibleHere
 from tests.lab.full import apt
 from tests.lab.full.architectures import X86, Architecture
-from tests.lab.isolation import outside
+from tests.lab.isolation import in_host_network
 
 RELEASE = "trixie"
 OWNER = "136693071363"  # Debian's account
@@ -43,10 +43,10 @@ FILES = {
     "etc/machine-id": "",
 }
 LINKS = {"etc/resolv.conf": "../run/systemd/resolve/stub-resolv.conf"}
-GONE = ("etc/hostname", "var/lib/dbus/machine-id", "etc/apt/sources.list", "etc/apt/apt.conf.d/99mmdebstrap")
+REMOVED_FILES = ("etc/hostname", "var/lib/dbus/machine-id", "etc/apt/sources.list", "etc/apt/apt.conf.d/99mmdebstrap")
 
 
-class Base(NamedTuple):
+class BaseImage(NamedTuple):
     """An image to build from. `variables` is what an operator tells Packer about it."""
 
     release: str
@@ -55,36 +55,36 @@ class Base(NamedTuple):
     hardened: bool = False  # by tests.lab.full.hardened; it then belongs to a company's own account
 
 
-PLAIN = Base(RELEASE, 13, {})
+DEFAULT_BASE = BaseImage(RELEASE, 13, {})
 BASES = {
-    "debian": PLAIN,
-    "debian-12": Base("bookworm", 12, {"distribution": "debian-12"}),
-    "hardened": Base(RELEASE, 13, {"ssh_username": "company", "keep_time_service": "true"}, hardened=True),
+    "debian": DEFAULT_BASE,
+    "debian-12": BaseImage("bookworm", 12, {"distribution": "debian-12"}),
+    "hardened": BaseImage(RELEASE, 13, {"ssh_username": "company", "keep_time_service": "true"}, hardened=True),
 }
 
 
-def cache() -> Path:
-    CACHE.mkdir(parents=True, exist_ok=True)
-    return CACHE
+def cache_dir() -> Path:
+    CACHE_DIR.mkdir(parents=True, exist_ok=True)
+    return CACHE_DIR
 
 
-def ensure(tell: Callable[[str], None], architecture: Architecture = X86, base: Base = PLAIN) -> Path:
+def ensure_root_folder(log: Callable[[str], None], architecture: Architecture = X86, base: BaseImage = DEFAULT_BASE) -> Path:
     """Return the root folder, and make it if it does not exist. Raises NotPossibleHere with the last output of mmdebstrap."""
-    inputs = repr((base.release, PACKAGES, _files(base), LINKS, GONE, apt.leniency(), architecture.name))
-    folder = cache() / f"debian-{base.version}-{hashlib.sha256(inputs.encode()).hexdigest()[:12]}"
-    with locked(folder):
+    inputs = repr((base.release, PACKAGES, _extra_files(base), LINKS, REMOVED_FILES, apt.date_check_options(), architecture.name))
+    folder = cache_dir() / f"debian-{base.version}-{hashlib.sha256(inputs.encode()).hexdigest()[:12]}"
+    with FolderLock(folder):
         if not folder.exists():
-            tell(f"making a Debian {base.version} root with mmdebstrap in {folder} (minutes, once)")
-            with outside():
-                _make(folder, architecture, base)
+            log(f"making a Debian {base.version} root with mmdebstrap in {folder} (minutes, once)")
+            with in_host_network():
+                _run_mmdebstrap(folder, architecture, base)
     return folder
 
 
-def _files(base: Base) -> dict[str, str]:
-    return FILES | {"etc/apt/sources.list.d/debian.sources": apt.sources(apt.IN_THE_LAB, base.release)}
+def _extra_files(base: BaseImage) -> dict[str, str]:
+    return FILES | {"etc/apt/sources.list.d/debian.sources": apt.render_sources(apt.LAB_MIRRORS, base.release)}
 
 
-class locked:
+class FolderLock:
     """A lock for a folder: `with locked(FOLDER):` lets only one process at a time make it."""
 
     def __init__(self, folder: Path) -> None:
@@ -98,15 +98,15 @@ class locked:
         os.close(self._held)
 
 
-def _make(folder: Path, architecture: Architecture, base: Base) -> None:
+def _run_mmdebstrap(folder: Path, architecture: Architecture, base: BaseImage) -> None:
     with tempfile.TemporaryDirectory(prefix="zkboot-lab-") as work:
         sources = Path(work) / "debian.sources"
-        sources.write_text(apt.sources(apt.mirrors(), base.release))
+        sources.write_text(apt.render_sources(apt.host_mirrors(), base.release))
         part = folder.with_name(folder.name + ".part")
         shutil.rmtree(part, ignore_errors=True)
         command = [*architecture.prefix, "mmdebstrap", "--quiet", "--variant=minbase", "--mode=root", "--skip=check/qemu"]
         command += [f"--architectures={architecture.debian}", f"--include={','.join(PACKAGES)}"]
-        command += [f"--aptopt={line.rstrip(';')}" for line in apt.leniency()]
+        command += [f"--aptopt={line.rstrip(';')}" for line in apt.date_check_options()]
         done = subprocess.run(
             [*command, base.release, str(part), str(sources)], capture_output=True, text=True, cwd="/", check=False
         )
@@ -114,10 +114,10 @@ def _make(folder: Path, architecture: Architecture, base: Base) -> None:
         shutil.rmtree(part, ignore_errors=True)
         raise NotPossibleHere(f"mmdebstrap failed ({done.returncode}):\n" + "\n".join(done.stderr.splitlines()[-15:]))
     shutil.rmtree(part / "etc/apt/sources.list.d")
-    for name in GONE:
+    for name in REMOVED_FILES:
         (part / name).unlink(missing_ok=True)
-    leniency = {"etc/apt/apt.conf.d/95lab": "\n".join(apt.leniency()) + "\n"} if apt.leniency() else {}
-    for name, text in (_files(base) | leniency).items():
+    leniency = {"etc/apt/apt.conf.d/95lab": "\n".join(apt.date_check_options()) + "\n"} if apt.date_check_options() else {}
+    for name, text in (_extra_files(base) | leniency).items():
         (part / name).unlink(missing_ok=True)
         (part / name).parent.mkdir(parents=True, exist_ok=True)
         (part / name).write_text(text)

@@ -14,21 +14,21 @@ from tests.lab.errors import NotPossibleHere
 NAME = "zkboot-lab"
 
 
-def top() -> Path:
+def lab_cgroup() -> Path:
     """Return the lab's own cgroup. Raises NotPossibleHere if version 2 is not mounted."""
-    for kind, place in _mounted():
+    for kind, mount_point in _mounted_hierarchies():
         if kind == "cgroup2":
-            return place / NAME
+            return mount_point / NAME
     raise NotPossibleHere("no cgroup file system of version 2 is mounted (mount -t cgroup2)")
 
 
-def everywhere(pattern: str) -> Iterator[Path]:
+def find_in_all_hierarchies(pattern: str) -> Iterator[Path]:
     """Yield the lab's folders that match this name, in every cgroup hierarchy."""
-    for _, place in _mounted():
-        yield from (place / NAME).glob(pattern)
+    for _, mount_point in _mounted_hierarchies():
+        yield from (mount_point / NAME).glob(pattern)
 
 
-def pids(top: Path, unit: str = "") -> Iterator[int]:
+def cgroup_pids(top: Path, unit: str = "") -> Iterator[int]:
     """Yield the processes of a cgroup, or only the processes of `unit` below it. Folders may appear and disappear meanwhile."""
     for path, _, _ in os.walk(top):
         if unit in ("", os.path.basename(path)):
@@ -39,8 +39,8 @@ def pids(top: Path, unit: str = "") -> Iterator[int]:
 def remove(name: str, patience: float = 5.0) -> None:
     """Remove a cgroup with all cgroups below it, as soon as its processes have ended. After `patience` seconds it stays."""
     deadline = time.monotonic() + patience
-    while found := list(everywhere(name)):
-        for folder in found:
+    while folders := list(find_in_all_hierarchies(name)):
+        for folder in folders:
             for path, _, _ in os.walk(folder, topdown=False):
                 with suppress(OSError):
                     os.rmdir(path)
@@ -49,14 +49,14 @@ def remove(name: str, patience: float = 5.0) -> None:
         time.sleep(0.02)
 
 
-def remove_top() -> None:
+def remove_lab_cgroup() -> None:
     """Remove the lab's own cgroup, unless another lab uses it."""
-    for _, place in _mounted():
+    for _, mount_point in _mounted_hierarchies():
         with suppress(OSError):
-            os.rmdir(place / NAME)
+            os.rmdir(mount_point / NAME)
 
 
-def _mounted() -> Iterator[tuple[str, Path]]:
+def _mounted_hierarchies() -> Iterator[tuple[str, Path]]:
     for line in Path("/proc/self/mountinfo").read_text().splitlines():
         fields, _, kind = line.partition(" - ")
         if kind.startswith("cgroup"):

@@ -16,23 +16,23 @@ from tests.lab.full.region import HEAP, FullRegion
 from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET
 from tests.lab.machines import CHECKOUT
 from tests.lab.region import REGION
-from tests.lab.settings import FASTER, merged
-from tests.lab.terraform import NoTerraform, copied
+from tests.lab.settings import FAST_SETTINGS, deep_merge
+from tests.lab.terraform import NoTerraform, copy_and_init_module
 
-NO_REGISTRY = 'provider_installation {{\n  filesystem_mirror {{\n    path = "{}"\n  }}\n}}\n'
+FILESYSTEM_MIRROR_CONFIG = 'provider_installation {{\n  filesystem_mirror {{\n    path = "{}"\n  }}\n}}\n'
 
 
-def environment(region: FullRegion) -> dict[str, str]:
+def operator_environment(region: FullRegion) -> dict[str, str]:
     """Return the environment of an operator whose AWS is this region. Raises NotPossibleHere without Terraform's provider."""
     try:
-        copy = copied(region.path / "provider", EXAMPLE)
+        copy = copy_and_init_module(region.path / "provider", EXAMPLE)
     except NoTerraform as error:
         raise NotPossibleHere(str(error)) from None
     # The region's network does not lead to a registry.
     provider = region.path / "terraform.rc"
-    provider.write_text(NO_REGISTRY.format(copy.folder / ".terraform/providers"))
-    settings: dict[str, Any] = merged({"aws": {"endpoint_url": region.endpoint}, "zookeeper": {"heap": HEAP}}, FASTER)
-    settings = merged(settings, {"timing": {"canary": 20}})  # the story `back` needs several comparisons
+    provider.write_text(FILESYSTEM_MIRROR_CONFIG.format(copy.folder / ".terraform/providers"))
+    settings: dict[str, Any] = deep_merge({"aws": {"endpoint_url": region.endpoint}, "zookeeper": {"heap": HEAP}}, FAST_SETTINGS)
+    settings = deep_merge(settings, {"timing": {"canary": 20}})  # the story `back` needs several comparisons
     variables = {"emulated": True, "cidr": CIDR, "settings": settings, **({"data_volume": None} if region.no_volumes else {})}
     return {
         **copy.environment,
@@ -48,28 +48,28 @@ def environment(region: FullRegion) -> dict[str, str]:
     }
 
 
-def check(arguments: Sequence[str], ready: bool = False, chosen: base.Base = base.PLAIN) -> int:
+def run_aws_check(arguments: Sequence[str], ready: bool = False, chosen: base.BaseImage = base.DEFAULT_BASE) -> int:
     """Run the check with these arguments, and return its exit code.
 
     It builds its image with Packer, as in AWS. With `ready`, it takes the lab's image.
     """
-    golden = image.ensure(print, chosen=chosen) if ready else None
-    source = image.source_of(chosen, print)
+    golden = image.ensure_image(print, chosen=chosen) if ready else None
+    source = image.source_image(chosen, print)
     region = FullRegion(golden)
     with region, ExitStack() as stack:
         if golden is None:
             # The agent of Systems Manager comes from AWS, and the lab does its work.
-            own = image.words({**chosen.variables, "session_manager": "false"})
-            given = [f"--packer={shlex.join([*stack.enter_context(image.building(region, source, print)), *own])}"]
+            own = image.packer_variable_flags({**chosen.variables, "session_manager": "false"})
+            given = [f"--packer={shlex.join([*stack.enter_context(image.packer_build_flags(region, source, print)), *own])}"]
         else:
             given = ["--ami", region.register(golden)]
-        return play(region, [*given, *arguments])
+        return run_check_in_region(region, [*given, *arguments])
 
 
-def play(region: FullRegion, arguments: Sequence[str]) -> int:
+def run_check_in_region(region: FullRegion, arguments: Sequence[str]) -> int:
     """Run the check in this region, and return its exit code."""
     command = [sys.executable, "-m", "tests.tools.aws_check", "--yes", *arguments]
-    process = subprocess.Popen(command, cwd=CHECKOUT, env=environment(region))
+    process = subprocess.Popen(command, cwd=CHECKOUT, env=operator_environment(region))
     try:
         return process.wait()
     except KeyboardInterrupt:

@@ -12,49 +12,49 @@ from pathlib import Path
 
 from tests.lab import processes
 from tests.lab.full import cgroups
-from tests.lab.full.owners import orphaned, owners
-from tests.lab.region import LAB, sweep
+from tests.lab.full.owners import is_orphaned, running_labs
+from tests.lab.region import LAB_DIR, clean_up_dead_regions
 
-PATIENCE = 90.0  # seconds for a running lab to end by itself, and for processes that were killed
+EXIT_TIMEOUT_SECONDS = 90.0  # seconds for a running lab to end by itself, and for processes that were killed
 
 
-def down(tell: Callable[[str], None]) -> bool:
+def tear_down(log: Callable[[str], None]) -> bool:
     """Clean up, and return whether nothing is left."""
-    for pid in owners():
-        tell(f"ending the lab of process {pid}")
+    for pid in running_labs():
+        log(f"ending the lab of process {pid}")
         os.kill(pid, signal.SIGTERM)
-        if not ended(pid):
-            tell(f"process {pid} does not end by itself: killing it")
+        if not wait_for_exit(pid):
+            log(f"process {pid} does not end by itself: killing it")
             os.kill(pid, signal.SIGKILL)
-            ended(pid)
+            wait_for_exit(pid)
     clean_cgroups()
-    sweep()  # last, because a process that has not ended yet would write into the folders again
-    left = sorted(str(folder) for folder in remains())
-    tell("nothing of the full lab is left" if not left else "still there: " + ", ".join(left))
+    clean_up_dead_regions()  # last, because a process that has not ended yet would write into the folders again
+    left = sorted(str(folder) for folder in leftover_paths())
+    log("nothing of the full lab is left" if not left else "still there: " + ", ".join(left))
     return not left
 
 
-def ended(pid: int) -> bool:
-    deadline = time.monotonic() + PATIENCE
-    while processes.alive(pid) and time.monotonic() < deadline:
+def wait_for_exit(pid: int) -> bool:
+    deadline = time.monotonic() + EXIT_TIMEOUT_SECONDS
+    while processes.is_alive(pid) and time.monotonic() < deadline:
         time.sleep(0.1)
-    return not processes.alive(pid)
+    return not processes.is_alive(pid)
 
 
 def clean_cgroups() -> None:
     """Remove the cgroups of regions that have ended. Their processes ended with their hypervisors."""
-    for folder in orphans():
-        processes.send(cgroups.pids(folder), signal.SIGKILL)
-    for name in {folder.name for folder in orphans()}:
-        cgroups.remove(name, PATIENCE)
-    cgroups.remove_top()
+    for folder in orphaned_cgroups():
+        processes.send_signal(cgroups.cgroup_pids(folder), signal.SIGKILL)
+    for name in {folder.name for folder in orphaned_cgroups()}:
+        cgroups.remove(name, EXIT_TIMEOUT_SECONDS)
+    cgroups.remove_lab_cgroup()
 
 
-def orphans() -> list[Path]:
+def orphaned_cgroups() -> list[Path]:
     """Return the cgroups that no region owns. A region's cgroup has the name of its folder: 10.77-PID."""
-    return [folder for folder in cgroups.everywhere("10.77-*") if orphaned(folder)]
+    return [folder for folder in cgroups.find_in_all_hierarchies("10.77-*") if is_orphaned(folder)]
 
 
-def remains() -> Iterator[Path]:
-    yield from filter(orphaned, LAB.glob("10.77-*"))
-    yield from orphans()
+def leftover_paths() -> Iterator[Path]:
+    yield from filter(is_orphaned, LAB_DIR.glob("10.77-*"))
+    yield from orphaned_cgroups()

@@ -21,7 +21,7 @@ from moto.ec2.models.instances import Instance, InstanceBackend
 from moto.ec2.responses import EC2Response
 from moto.ec2.utils import random_ami_id
 
-from tests.lab.autoscaling import set_state
+from tests.lab.autoscaling import set_instance_state
 from tests.lab.full.architectures import X86, Architecture
 from tests.lab.full.machine import FullMachine
 
@@ -82,7 +82,7 @@ class Ec2:
         if machine is None:
             finish()
             return
-        set_state(instance, "stopping")
+        set_instance_state(instance, "stopping")
 
         def end() -> None:
             machine.shut_down()
@@ -92,7 +92,7 @@ class Ec2:
 
 
 @contextmanager
-def steered(ec2: Ec2) -> Iterator[None]:
+def patch_moto_ec2(ec2: Ec2) -> Iterator[None]:
     """Replace moto's EC2 with the lab's inside this block."""
     run, stop, start = InstanceBackend.run_instances, Instance.stop, Instance.start
     create, copy = AmiBackend.create_image, AmiBackend.copy_image
@@ -156,7 +156,7 @@ def steered(ec2: Ec2) -> Iterator[None]:
         return modify(response)
 
     def devices(ami: Ami) -> list[dict[str, Any]]:
-        (device,) = told_devices(ami)
+        (device,) = original_devices(ami)
         device["Ebs"]["Encrypted"] = bool(ami.ebs_snapshot.encrypted)
         return [device]
 
@@ -173,7 +173,7 @@ def steered(ec2: Ec2) -> Iterator[None]:
         return ActionResult({"InstanceId": instance, "Output": base64.b64encode(output).decode()})
 
     response_copy, modify = EC2Response.copy_image, EC2Response.modify_image_attribute
-    told_devices = vars(Ami)["block_device_mappings"].fget
+    original_devices = vars(Ami)["block_device_mappings"].fget
     replaced: list[tuple[Any, str, Any]] = [
         (InstanceBackend, "run_instances", run_instances),
         (Instance, "stop", stopped),

@@ -13,7 +13,7 @@ from moto.ec2.models.security_groups import SecurityGroup
 from tests.lab.errors import NotPossibleHere
 from tests.lab.region import AWS_PORT
 
-HTTPS = f"{{ 443, {AWS_PORT} }}"  # the lab's AWS has another port than AWS
+HTTPS_PORTS = f"{{ 443, {AWS_PORT} }}"  # the lab's AWS has another port than AWS
 RULES = """\
 table ip lab {{
   set lost {{ type ipv4_addr . inet_service; flags dynamic; }}
@@ -30,31 +30,31 @@ table ip lab {{
 """
 
 
-def install(groups: Iterable[SecurityGroup], vpc: str, inside: Sequence[str]) -> None:
+def install_egress_rules(groups: Iterable[SecurityGroup], vpc: str, inside: Sequence[str]) -> None:
     """Install the rules. `inside` is the beginning of a command that runs in the instance's network.
 
     A rule that names another group allows the whole range `vpc`. Without a group, everything is allowed.
     """
-    allowed = [line for group in groups for line in _allowed(group, vpc)]
+    allowed = [line for group in groups for line in _accept_rules(group, vpc)]
     if allowed and "ip daddr 0.0.0.0/0 accept" not in allowed:
-        _nft(["-f", "-"], inside, RULES.format(allowed="\n    ".join(allowed)))
+        _run_nft(["-f", "-"], inside, RULES.format(allowed="\n    ".join(allowed)))
 
 
-def lost(inside: Sequence[str]) -> set[tuple[str, int]]:
+def blocked_connections(inside: Sequence[str]) -> set[tuple[str, int]]:
     """Return the targets of the connections that no rule allowed, as address and port."""
-    told = json.loads(_nft(["--json", "list", "set", "ip", "lab", "lost"], inside))
-    (found,) = [entry["set"] for entry in told["nftables"] if "set" in entry]
-    return {tuple(element["concat"]) for element in found.get("elem", ())}
+    listing = json.loads(_run_nft(["--json", "list", "set", "ip", "lab", "lost"], inside))
+    (blocked,) = [entry["set"] for entry in listing["nftables"] if "set" in entry]
+    return {tuple(element["concat"]) for element in blocked.get("elem", ())}
 
 
-def _allowed(group: SecurityGroup, vpc: str) -> Iterator[str]:
+def _accept_rules(group: SecurityGroup, vpc: str) -> Iterator[str]:
     for rule in group.egress_rules:
         if target := vpc if rule.source_group else rule.cidr_ipv4:
-            ports = HTTPS if rule.from_port == rule.to_port == 443 else f"{rule.from_port}-{rule.to_port}"
+            ports = HTTPS_PORTS if rule.from_port == rule.to_port == 443 else f"{rule.from_port}-{rule.to_port}"
             yield f"ip daddr {target} {'' if rule.ip_protocol == '-1' else f'{rule.ip_protocol} dport {ports} '}accept"
 
 
-def _nft(arguments: Sequence[str], inside: Sequence[str], text: str = "") -> str:
+def _run_nft(arguments: Sequence[str], inside: Sequence[str], text: str = "") -> str:
     done = subprocess.run([*inside, "nft", *arguments], input=text, capture_output=True, text=True, check=False)
     if done.returncode:
         raise NotPossibleHere(f"nft {' '.join(arguments)}: {done.stderr.strip()}")

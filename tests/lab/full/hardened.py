@@ -10,32 +10,32 @@ from tests.lab.errors import LabError
 from tests.lab.full import base
 from tests.lab.full.ec2 import Image
 from tests.lab.full.machine import FullMachine
-from tests.lab.full.proxy import Proxy
+from tests.lab.full.proxy import AptProxy
 from tests.lab.full.region import FullRegion
 from tests.lab.region import AWS_PORT
 
 SCRIPT = Path(__file__).with_name("harden.sh")
-SECONDS = 1800.0
+TIMEOUT_SECONDS = 1800.0
 
 
-def ensure(root: Path, tell: Callable[[str], None]) -> Path:
+def ensure_hardened_layer(root: Path, log: Callable[[str], None]) -> Path:
     """Return the layer, and make it if the cache does not have it. No region may be open. Raises LabError."""
-    folder = base.cache() / f"{root.name}-hardened-{hashlib.sha256(SCRIPT.read_bytes()).hexdigest()[:12]}"
-    with base.locked(folder):
+    folder = base.cache_dir() / f"{root.name}-hardened-{hashlib.sha256(SCRIPT.read_bytes()).hexdigest()[:12]}"
+    with base.FolderLock(folder):
         if not folder.exists():
-            tell(f"hardening Debian 13 in {folder} (minutes, once)")
-            _make(root, folder, tell)
+            log(f"hardening Debian 13 in {folder} (minutes, once)")
+            _build_layer(root, folder, log)
     return folder
 
 
-def _make(root: Path, folder: Path, tell: Callable[[str], None]) -> None:
-    with FullRegion() as region, Proxy(f"{region.network.PREFIX}.0.2", base.cache() / "packages") as proxy:
-        machine = launch(region, Image(base.NAME, base.OWNER, (root,), {}))
+def _build_layer(root: Path, folder: Path, log: Callable[[str], None]) -> None:
+    with FullRegion() as region, AptProxy(f"{region.network.PREFIX}.0.2", base.cache_dir() / "packages") as proxy:
+        machine = launch_instance(region, Image(base.NAME, base.OWNER, (root,), {}))
         variables = (f"http_proxy={proxy.url}", f"AWS_PORT={AWS_PORT}")
-        done = machine.run("env", *variables, "bash", "-c", SCRIPT.read_text(), timeout=SECONDS)
+        done = machine.run("env", *variables, "bash", "-c", SCRIPT.read_text(), timeout=TIMEOUT_SECONDS)
         if done.returncode:
             raise LabError(f"{SCRIPT.name} failed ({done.returncode}):\n{done.stdout[-3000:]}")
-        tell(done.stdout)
+        log(done.stdout)
         machine.shut_down()
         part = folder.with_name(folder.name + ".part")
         shutil.rmtree(part, ignore_errors=True)
@@ -43,11 +43,11 @@ def _make(root: Path, folder: Path, tell: Callable[[str], None]) -> None:
         part.rename(folder)
 
 
-def launch(region: FullRegion, image: Image) -> FullMachine:
+def launch_instance(region: FullRegion, image: Image) -> FullMachine:
     """Launch one instance without user data, and wait until cloud-init has ended."""
     launched = region.client("ec2").run_instances(
         ImageId=region.register(image), MinCount=1, MaxCount=1, SubnetId=region.subnet()
     )
     machine = region.alone[launched["Instances"][0]["InstanceId"]]
-    region.wait_until(lambda: machine.first_boot_done, "cloud-init has ended", SECONDS)
+    region.wait_until(lambda: machine.first_boot_done, "cloud-init has ended", TIMEOUT_SECONDS)
     return machine

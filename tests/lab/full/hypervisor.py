@@ -21,10 +21,10 @@ from typing import Any
 from tests.lab import processes
 from tests.lab.full import cgroups, loop
 
-REBOOT = 133  # systemd-nspawn's exit status if the container asks for a reboot
+REBOOT_EXIT_CODE = 133  # systemd-nspawn's exit status if the container asks for a reboot
 SHUTDOWN_SECONDS = 90.0  # the limits of the stream, the server and zkboot-shutdown.service together
-LOOK_EVERY = 0.5  # seconds; signals and ended processes wake the loop at once
-DISKS = "/dev/disk/by-id/nvme-Amazon_Elastic_Block_Store_"
+POLL_INTERVAL_SECONDS = 0.5  # seconds; signals and ended processes wake the loop at once
+EBS_DEVICE_PREFIX = "/dev/disk/by-id/nvme-Amazon_Elastic_Block_Store_"
 VOLUME = "volume.img"
 LOG_VOLUME = "log.img"
 DATA_DEVICE, LOG_DEVICE = "/dev/sdf", "/dev/sdg"  # udev makes these links on a real instance
@@ -32,16 +32,20 @@ DATA_DEVICE, LOG_DEVICE = "/dev/sdf", "/dev/sdg"  # udev makes these links on a 
 BASE_UNIT, BASE_VOLUME, BASE_DEVICE = "etc/systemd/system/var-log-audit.mount", "base.img", "/dev/sdh"
 FIREWALLS = ("usr/sbin/ufw", "usr/sbin/firewalld")  # these need the right to change the instance's own network
 # Which program logs in which unit.
-FOLLOWED = {"zkboot-volume.service": "zkboot-volume", "zkboot-recover.service": "zkboot", "zkboot-shutdown.service": "zkboot"}
+FOLLOWED_UNITS = {
+    "zkboot-volume.service": "zkboot-volume",
+    "zkboot-recover.service": "zkboot",
+    "zkboot-shutdown.service": "zkboot",
+}
 # The container's process joins its cgroup. The kernel kills it when this process ends.
-SETTLE = 'echo $$ >"$1" && shift && exec setpriv --pdeathsig KILL -- "$@"'
+JOIN_CGROUP_SCRIPT = 'echo $$ >"$1" && shift && exec setpriv --pdeathsig KILL -- "$@"'
 
 
 class Hypervisor:
     def __init__(self, root: Path) -> None:
         self.root = root
         self.spec: dict[str, Any] = json.loads((root / "instance.json").read_text())
-        self.cgroup = cgroups.top() / self.spec["cgroup"]
+        self.cgroup = cgroups.lab_cgroup() / self.spec["cgroup"]
         self.stopping = 0.0  # monotonic time at which the patience starts
 
     def run(self) -> None:
@@ -52,7 +56,7 @@ class Hypervisor:
         while True:
             container = self.boot(disks)
             status = self.watch(container, wake)
-            if status != REBOOT or self.stopping:
+            if status != REBOOT_EXIT_CODE or self.stopping:
                 break
             self.say("rebooting")
         self.say("power off")
@@ -78,7 +82,7 @@ class Hypervisor:
         ):
             if (self.root / name).exists():
                 device, _ = loop.attach(self.root / name)
-                binds += [f"--bind={device}:{place}" for place in (f"{DISKS}{volume}", link)]
+                binds += [f"--bind={device}:{place}" for place in (f"{EBS_DEVICE_PREFIX}{volume}", link)]
         return binds
 
     def listen(self) -> int:
@@ -116,7 +120,7 @@ class Hypervisor:
             "--kill-signal=SIGRTMIN+3",
             "--console=read-only",
         ]
-        settled = ["sh", "-c", SETTLE, "settle", str(self.cgroup / "cgroup.procs"), *command]
+        settled = ["sh", "-c", JOIN_CGROUP_SCRIPT, "settle", str(self.cgroup / "cgroup.procs"), *command]
         environment = os.environ | {"SYSTEMD_NSPAWN_UNIFIED_HIERARCHY": "1", "SYSTEMD_NSPAWN_API_VFS_WRITABLE": "network"}
         with open(self.root / "console.log", "ab") as console:
             container = subprocess.Popen(settled, env=environment, stdin=subprocess.DEVNULL, stdout=console, stderr=console)
@@ -126,7 +130,9 @@ class Hypervisor:
     def follow(self, init: int) -> "subprocess.Popen[bytes]":
         """Copy the log of zkboot's units in this boot into recover.log."""
         boot = Path(f"/proc/{init}/root/proc/sys/kernel/random/boot_id").read_text().strip().replace("-", "")
-        matches = [[f"_BOOT_ID={boot}", f"SYSLOG_IDENTIFIER={who}", f"_SYSTEMD_UNIT={unit}"] for unit, who in FOLLOWED.items()]
+        matches = [
+            [f"_BOOT_ID={boot}", f"SYSLOG_IDENTIFIER={who}", f"_SYSTEMD_UNIT={unit}"] for unit, who in FOLLOWED_UNITS.items()
+        ]
         words = [word for match in matches for word in (*match, "+")][:-1]
         journal = ["journalctl", "--follow", "--no-tail", "--quiet", "--output=cat", *words]
         with open(self.root / "recover.log", "ab") as log:
@@ -135,28 +141,28 @@ class Hypervisor:
 
     def watch(self, container: "subprocess.Popen[bytes]", wake: int) -> int:
         """Wait until the container has ended, and return its exit status."""
-        told = False
+        shutdown_requested = False
         follower: subprocess.Popen[bytes] | None = None
         while container.poll() is None:
-            ready, _, _ = select.select([0, wake], [], [], LOOK_EVERY)
-            if follower is None and (init := init_of(container.pid)):
+            ready, _, _ = select.select([0, wake], [], [], POLL_INTERVAL_SECONDS)
+            if follower is None and (init := container_init_pid(container.pid)):
                 follower = self.follow(init)
             if 0 in ready and not os.read(0, 1):
                 self.say("the region is gone: power cut")
-                cut(container.pid)
+                kill_container(container.pid)
             if wake in ready:
                 os.read(wake, 512)
             if follower is not None:
                 # A shutdown stops all processes before it kills them. nsenter stops with its child process, and the container
                 # would wait for nsenter.
                 follower.send_signal(signal.SIGCONT)
-            if self.stopping and not told:
+            if self.stopping and not shutdown_requested:
                 self.say("shutting down")
                 container.terminate()
-                told = True
+                shutdown_requested = True
             if self.stopping and time.monotonic() > self.stopping:
                 self.say(f"not down after {SHUTDOWN_SECONDS:g} s: power cut")
-                cut(container.pid)
+                kill_container(container.pid)
         if follower is not None:
             follower.kill()
             follower.wait()
@@ -167,10 +173,10 @@ class Hypervisor:
             log.write(f"{datetime.now(UTC):%H:%M:%S.%f} {sentence}\n")
 
 
-def init_of(nspawn: int) -> int:
+def container_init_pid(nspawn: int) -> int:
     """Return the process id, outside the container, of the container's PID 1. Returns 0 while there is none."""
-    for pid in processes.every():
-        if processes.stat(pid)[1] == nspawn:
+    for pid in processes.all_pids():
+        if processes.state_and_parent(pid)[1] == nspawn:
             try:
                 status = Path(f"/proc/{pid}/status").read_text()
             except (FileNotFoundError, ProcessLookupError):
@@ -181,9 +187,9 @@ def init_of(nspawn: int) -> int:
     return 0
 
 
-def cut(nspawn: int) -> None:
+def kill_container(nspawn: int) -> None:
     """Kill all processes of the container at once. When its PID 1 is killed, the kernel kills the others."""
-    processes.send([pid for pid in (init_of(nspawn), nspawn) if pid], signal.SIGKILL)
+    processes.send_signal([pid for pid in (container_init_pid(nspawn), nspawn) if pid], signal.SIGKILL)
 
 
 def main() -> None:

@@ -13,11 +13,11 @@ LOOP_CTL_GET_FREE = 0x4C82
 LOOP_SET_CAPACITY = 0x4C07
 AUTOCLEAR = 4
 # struct loop_config: backing descriptor, block size, struct loop_info64 (its 13th field holds the flags), eight reserved words
-CONFIG = struct.Struct("=II QQQQQ IIII 64s 64s 32s QQ 8Q")
+LOOP_CONFIG_STRUCT = struct.Struct("=II QQQQQ IIII 64s 64s 32s QQ 8Q")
 ATTEMPTS = 10  # another process may take the free number first
 
 
-def why_not() -> str:
+def unavailable_reason() -> str:
     """Return why this machine has no loop devices, or "" if it has them."""
     with tempfile.NamedTemporaryFile() as file:
         file.truncate(1 << 20)
@@ -39,7 +39,7 @@ def attach(file: Path) -> tuple[str, int]:
         os.close(backing)
 
 
-def follow_size(file: Path) -> None:
+def resize_to_file(file: Path) -> None:
     """Give the device the file's present size, like an EBS volume that was modified."""
     (backing,) = [path for path in Path("/sys/block").glob("loop*/loop/backing_file") if path.read_text().strip() == str(file)]
     device = os.open(f"/dev/{backing.parts[3]}", os.O_RDWR | os.O_CLOEXEC)
@@ -51,7 +51,7 @@ def follow_size(file: Path) -> None:
 
 def _attach(backing: int, file: Path) -> tuple[str, int]:
     name = os.fsencode(file)[-63:]
-    config = CONFIG.pack(backing, 0, *([0] * 8), AUTOCLEAR, name, b"", b"", 0, 0, *([0] * 8))
+    config = LOOP_CONFIG_STRUCT.pack(backing, 0, *([0] * 8), AUTOCLEAR, name, b"", b"", 0, 0, *([0] * 8))
     control = os.open("/dev/loop-control", os.O_RDWR | os.O_CLOEXEC)
     try:
         for attempt in range(ATTEMPTS):

@@ -13,15 +13,15 @@ from typing import BinaryIO
 from tests.lab import processes
 from tests.lab.errors import LabError, NotPossibleHere
 from tests.lab.full import cgroups, firewall, hypervisor, loop
-from tests.lab.full.hypervisor import LOG_VOLUME, VOLUME, init_of
-from tests.lab.machines import Machine, Site
+from tests.lab.full.hypervisor import LOG_VOLUME, VOLUME, container_init_pid
+from tests.lab.machines import Machine, MachineSpec
 
 VOLUME_BYTES = 2 << 30  # sparse
 RANDOM_BYTES = 4 << 20  # EC2 decrypts what was never written; here only the beginning
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-FROZEN = "/run/systemd/system/zkboot-recover.service.d"
+FREEZE_DROP_IN_DIR = "/run/systemd/system/zkboot-recover.service.d"
 # The firmware of a Nitro instance has the instance's id. A container has no firmware, so the one unit that reads it gets a copy.
-FIRMWARE = """\
+FIRMWARE_DROP_IN = """\
 [Service]
 TemporaryFileSystem=/sys/class
 BindReadOnlyPaths=/sys/hypervisor/board_asset_tag:/sys/class/dmi/id/board_asset_tag
@@ -38,18 +38,18 @@ class FullMachine(Machine):
 
     SHUTDOWN_SECONDS = hypervisor.SHUTDOWN_SECONDS + 15
 
-    def __init__(self, site: Site, hostname: str, layers: Iterable[Path], volume: str, log_volume: str = "") -> None:
+    def __init__(self, site: MachineSpec, hostname: str, layers: Iterable[Path], volume: str, log_volume: str = "") -> None:
         self.hostname = hostname
         self.layers = [str(layer) for layer in layers]
         self.volume = volume
         self.log_volume = log_volume
         super().__init__(site)
 
-    def _build(self, site: Site) -> None:
+    def _build(self, site: MachineSpec) -> None:
         (self.root / "hypervisor").mkdir(parents=True)
         (self.root / "hypervisor/uuid").write_text(f"ec2{self.instance_id[-5:]}-0000-4000-8000-{self.instance_id[-12:]}\n")
         (self.root / "hypervisor/board_asset_tag").write_text(f"{self.instance_id}\n")
-        (self.root / "firmware.conf").write_text(FIRMWARE)
+        (self.root / "firmware.conf").write_text(FIRMWARE_DROP_IN)
         self.cgroup = f"{self.root.parent.name}/{self.instance_id}"
         spec = {
             "name": f"zkboot-lab-{self.instance_id}",
@@ -87,8 +87,8 @@ class FullMachine(Machine):
     @property
     def init(self) -> int:
         """The process id, outside the container, of the container's PID 1. 0 while the machine is off."""
-        nspawn = processes.pid_of(self.root / "nspawn.pid")
-        return init_of(nspawn) if nspawn and self.on else 0
+        nspawn = processes.read_pid_file(self.root / "nspawn.pid")
+        return container_init_pid(nspawn) if nspawn and self.on else 0
 
     def inside(self, *command: str) -> list[str]:
         """Return the command that runs `command` inside the container. Raises LabError while the machine is off."""
@@ -120,7 +120,7 @@ class FullMachine(Machine):
         )
 
     def pids_of_unit(self, unit: str) -> list[int]:
-        return list(cgroups.pids(cgroups.top() / self.cgroup, unit))
+        return list(cgroups.cgroup_pids(cgroups.lab_cgroup() / self.cgroup, unit))
 
     @property
     def server_pid(self) -> int:
@@ -129,19 +129,23 @@ class FullMachine(Machine):
 
     def zkboot_pids(self) -> set[int]:
         """Return the running zkboot processes, whoever started them."""
-        pids = processes.of_machine(self._init.pid, str(self.root)) if self._init else set()
+        pids = processes.machine_pids(self._init.pid, str(self.root)) if self._init else set()
         return {pid for pid in pids if any("/zkboot" in word for word in processes.command_line(pid)[:2])}
 
     def freeze_zkboot(self) -> None:
         """Stop all zkboot processes. No new cycle starts until `thaw_zkboot`."""
-        self.run("sh", "-c", f"mkdir -p {FROZEN} && echo '[Unit]\nConditionPathExists=/frozen' >{FROZEN}/frozen.conf")
+        self.run(
+            "sh",
+            "-c",
+            f"mkdir -p {FREEZE_DROP_IN_DIR} && echo '[Unit]\nConditionPathExists=/frozen' >{FREEZE_DROP_IN_DIR}/frozen.conf",
+        )
         self.run("systemctl", "daemon-reload")
         processes.freeze(self.zkboot_pids())
 
     def thaw_zkboot(self) -> None:
-        self.run("rm", "-r", FROZEN)
+        self.run("rm", "-r", FREEZE_DROP_IN_DIR)
         self.run("systemctl", "daemon-reload")
-        processes.send(self.zkboot_pids(), signal.SIGCONT)
+        processes.send_signal(self.zkboot_pids(), signal.SIGCONT)
 
     def set_environment(self, **changes: str | None) -> None:
         raise NotPossibleHere("the image runs zkboot as it is: clocks and steps are the process lab's (python -m tests.lab)")
@@ -154,13 +158,13 @@ class FullMachine(Machine):
     def lost_connections(self) -> set[tuple[str, int]]:
         """Return the targets, as address and port, that the security groups did not let this instance reach since its boot."""
         assert self._init is not None
-        return firewall.lost(self.network.typed(self._init.pid, ()))
+        return firewall.blocked_connections(self.network.typed(self._init.pid, ()))
 
     # Disks
 
     def wipe_disk(self, volume: str = VOLUME) -> None:
         """Replace the data volume, or the log volume, with a new one, encrypted as the stack's are. The instance formats it."""
-        self._only_off("its volume be wiped")
+        self._require_off("its volume be wiped")
         with open(self.root / volume, "wb") as file:
             file.write(os.urandom(RANDOM_BYTES))
             file.truncate(VOLUME_BYTES)
@@ -169,11 +173,11 @@ class FullMachine(Machine):
         """Double the size of the data volume, or of the log volume, while it is in use."""
         file = self.root / volume
         os.truncate(file, 2 * file.stat().st_size)
-        loop.follow_size(file)
+        loop.resize_to_file(file)
 
     def unmount_volume(self) -> None:
         """Detach the data volume."""
-        self._only_off("its volume be detached")
+        self._require_off("its volume be detached")
         (self.root / VOLUME).rename(self.root / f"{VOLUME}.detached")
 
     def mount_volume(self) -> None:
@@ -197,7 +201,7 @@ class FullMachine(Machine):
     def release_mount(self) -> None:
         """Do nothing: no volume is mounted outside the container."""
 
-    def _only_off(self, what: str) -> None:
+    def _require_off(self, what: str) -> None:
         if self._init is not None and self.on:
             raise LabError(f"{self} must be off before {what}")
 
@@ -205,16 +209,16 @@ class FullMachine(Machine):
 
     def file(self, path: str) -> str:
         """Return a file that this instance wrote on its root disk, or "" if there is no such file."""
-        there = self.root / "disk" / path.lstrip("/")
-        return there.read_text(errors="replace") if there.exists() else ""
+        host_path = self.root / "disk" / path.lstrip("/")
+        return host_path.read_text(errors="replace") if host_path.exists() else ""
 
-    def last_words(self, count: int = 5) -> str:
+    def log_excerpt(self, count: int = 5) -> str:
         console = self.root / "console.log"
         lines = console.read_text(errors="replace").splitlines() if console.exists() else []
         server = self.run("journalctl", "--quiet", f"--lines={count}", "--unit=zookeeper.service").stdout if self.init else ""
         more = {"console.log": "\n".join(lines[-count:]), "zookeeper.service": server.rstrip()}
         return "\n".join(
-            [super().last_words(count), *(f"  {name}:\n{indent(text, '    ')}" for name, text in more.items() if text)]
+            [super().log_excerpt(count), *(f"  {name}:\n{indent(text, '    ')}" for name, text in more.items() if text)]
         )
 
     def release(self) -> None:

@@ -2,28 +2,28 @@
 
 from collections.abc import Callable
 
-from tests.lab.full.network import METADATA
-from tests.lab.imds import Server, Service, Tree
-from tests.lab.region import Metadata
+from tests.lab.full.network import METADATA_ADDRESS
+from tests.lab.imds import MetadataServer, MetadataService, MetadataTree
+from tests.lab.region import MetadataSource
 
 
-class Switchboard:
+class MetadataRouter:
     """The service at http://169.254.169.254, until closed."""
 
     def __init__(self) -> None:
-        self.services: dict[str, Service] = {}  # by the asking instance's address
-        self._server = Server(METADATA, 80, self.services.get)
+        self.services: dict[str, MetadataService] = {}  # by the asking instance's address
+        self._server = MetadataServer(METADATA_ADDRESS, 80, self.services.get)
 
-    def connect(self, address: str, tree: Callable[[], Tree]) -> Service:
-        service = self.services[address] = Told(self, address, tree)
+    def connect(self, address: str, tree: Callable[[], MetadataTree]) -> MetadataService:
+        service = self.services[address] = RoutedMetadataService(self, address, tree)
         return service
 
     def close(self) -> None:
         self._server.close()
 
 
-class Told(Service):
-    def __init__(self, board: Switchboard, address: str, tree: Callable[[], Tree]) -> None:
+class RoutedMetadataService(MetadataService):
+    def __init__(self, board: MetadataRouter, address: str, tree: Callable[[], MetadataTree]) -> None:
         super().__init__(tree)
         self._board = board
         self._address = address
@@ -34,13 +34,13 @@ class Told(Service):
             del self._board.services[self._address]
 
 
-class InstanceMetadata(Metadata):
+class InstanceMetadata(MetadataSource):
     """An instance's metadata, with the additional entries that only cloud-init reads."""
 
     def _assume(self) -> dict[str, str]:
         return super()._assume() if self.role else {}
 
-    def __call__(self) -> Tree:
+    def __call__(self) -> MetadataTree:
         instance = self.instance
         tree = super().__call__()
         if not self.role:

@@ -5,10 +5,10 @@ from collections.abc import Iterator
 from moto.ec2.models.security_groups import SecurityGroup
 
 from tests.lab.full import firewall
-from tests.lab.isolation import ip
+from tests.lab.isolation import run_ip_commands
 from tests.lab.network import Namespaces
 
-METADATA = "169.254.169.254"
+METADATA_ADDRESS = "169.254.169.254"
 
 
 class Bridge(Namespaces):
@@ -20,14 +20,14 @@ class Bridge(Namespaces):
 
     def prefixes(self) -> Iterator[str]:
         for prefix in super().prefixes():
-            ip(f"address add {METADATA}/32 dev lab")
+            run_ip_commands(f"address add {METADATA_ADDRESS}/32 dev lab")
             yield prefix
 
     def metadata(self, address: str) -> tuple[str, int]:
-        return METADATA, 80
+        return METADATA_ADDRESS, 80
 
     def wire(self, init: int, address: str) -> None:
         """Connect an instance to the bridge, and install the present rules of its security groups."""
         super().wire(init, address)
-        ip(f"route add default via {self.PREFIX}.0.2", prefix=self.typed(init, ()))
-        firewall.install(self.groups[address], f"{self.PREFIX}.0.0/16", self.typed(init, ()))
+        run_ip_commands(f"route add default via {self.PREFIX}.0.2", prefix=self.typed(init, ()))
+        firewall.install_egress_rules(self.groups[address], f"{self.PREFIX}.0.0/16", self.typed(init, ()))

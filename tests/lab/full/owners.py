@@ -3,20 +3,20 @@
 from pathlib import Path
 
 from tests.lab import processes
-from tests.lab.region import LAB
+from tests.lab.region import LAB_DIR
 
 PROGRAM = "tests.lab.full"
 
 
-def owners() -> dict[int, Path]:
+def running_labs() -> dict[int, Path]:
     """Return the running processes of `make lab` with their folders. Tests in another terminal are not included."""
-    found = {owner(file.parent): file.parent for file in LAB.glob("10.77-*/region.json")}
-    return {pid: folder for pid, folder in found.items() if processes.alive(pid) and PROGRAM in processes.command_line(pid)}
+    folders = {owner_pid(file.parent): file.parent for file in LAB_DIR.glob("10.77-*/region.json")}
+    return {pid: folder for pid, folder in folders.items() if processes.is_alive(pid) and PROGRAM in processes.command_line(pid)}
 
 
-def owner(folder: Path) -> int:
+def owner_pid(folder: Path) -> int:
     return int(folder.name.partition("-")[2])
 
 
-def orphaned(folder: Path) -> bool:
-    return not processes.alive(owner(folder))
+def is_orphaned(folder: Path) -> bool:
+    return not processes.is_alive(owner_pid(folder))

@@ -15,19 +15,19 @@ from pathlib import Path
 from typing import Any, Self
 
 from tests.lab.full import apt
-from tests.lab.isolation import outside
+from tests.lab.isolation import in_host_network
 
 PORT = 3128
-PASSED_ON = ("Range", "If-Range", "If-Modified-Since", "Cache-Control")
-TOLD = ("Content-Length", "Content-Range", "Content-Type", "Last-Modified")
-SECONDS = 60.0  # longest wait for a byte from the mirror
+FORWARDED_REQUEST_HEADERS = ("Range", "If-Range", "If-Modified-Since", "Cache-Control")
+FORWARDED_RESPONSE_HEADERS = ("Content-Length", "Content-Range", "Content-Type", "Last-Modified")
+READ_TIMEOUT_SECONDS = 60.0  # longest wait for a byte from the mirror
 
 
-class Proxy:
+class AptProxy:
     """The proxy at http://ADDRESS:3128, until closed."""
 
     def __init__(self, address: str, kept: Path) -> None:
-        self.mirrors = apt.mirrors()
+        self.mirrors = apt.host_mirrors()
         self.kept = kept
         kept.mkdir(parents=True, exist_ok=True)
         proxy = self
@@ -57,19 +57,19 @@ class Proxy:
         self._server.server_close()
 
     def handle(self, request: BaseHTTPRequestHandler) -> None:
-        place = self.mirrors.place_of(request.path)
-        if not request.path.startswith((apt.DEBIAN + "/", apt.SECURITY + "/")):
+        url = self.mirrors.place_of(request.path)
+        if not request.path.startswith((apt.DEBIAN_URL + "/", apt.SECURITY_URL + "/")):
             request.send_error(403, "the lab's proxy leads to Debian's archive only")
-        elif place.endswith(".deb"):
-            self.send_package(request, place)
+        elif url.endswith(".deb"):
+            self.send_package(request, url)
         else:
-            self.pass_on(request, place)
+            self.pass_on(request, url)
 
-    def send_package(self, request: BaseHTTPRequestHandler, place: str) -> None:
-        file = self.kept / hashlib.sha256(place.encode()).hexdigest()
+    def send_package(self, request: BaseHTTPRequestHandler, url: str) -> None:
+        file = self.kept / hashlib.sha256(url.encode()).hexdigest()
         if not file.exists():
             try:
-                with self.ask(request, place, {}) as answer, open(f"{file}.{threading.get_ident()}", "wb") as part:
+                with self.ask(request, url, {}) as answer, open(f"{file}.{threading.get_ident()}", "wb") as part:
                     shutil.copyfileobj(answer, part)
             except OSError as error:
                 request.send_error(error.code if isinstance(error, urllib.error.HTTPError) else 502, str(error))
@@ -81,10 +81,10 @@ class Proxy:
             request.end_headers()
             shutil.copyfileobj(package, request.wfile)
 
-    def pass_on(self, request: BaseHTTPRequestHandler, place: str) -> None:
-        headers = {name: request.headers[name] for name in PASSED_ON if name in request.headers}
+    def pass_on(self, request: BaseHTTPRequestHandler, url: str) -> None:
+        headers = {name: request.headers[name] for name in FORWARDED_REQUEST_HEADERS if name in request.headers}
         try:
-            answer = self.ask(request, place, headers)
+            answer = self.ask(request, url, headers)
         except urllib.error.HTTPError as error:
             request.send_response(error.code)
             request.send_header("Content-Length", "0")
@@ -95,7 +95,7 @@ class Proxy:
             return
         with answer:
             request.send_response(answer.status)
-            for name in TOLD:
+            for name in FORWARDED_RESPONSE_HEADERS:
                 if answer.headers[name]:
                     request.send_header(name, answer.headers[name])
             if not answer.headers["Content-Length"]:
@@ -104,6 +104,6 @@ class Proxy:
             request.end_headers()
             shutil.copyfileobj(answer, request.wfile)
 
-    def ask(self, request: BaseHTTPRequestHandler, place: str, headers: dict[str, str]) -> Any:
-        with outside():
-            return urllib.request.urlopen(urllib.request.Request(place, headers=headers), timeout=SECONDS)
+    def ask(self, request: BaseHTTPRequestHandler, url: str, headers: dict[str, str]) -> Any:
+        with in_host_network():
+            return urllib.request.urlopen(urllib.request.Request(url, headers=headers), timeout=READ_TIMEOUT_SECONDS)

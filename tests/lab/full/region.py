@@ -16,18 +16,18 @@ from moto.ec2.models.instances import Instance
 from moto.iam.models import iam_backends
 from moto.logs.models import logs_backends
 
-from tests.lab.full import cgroups, commands, ec2, figures, loop, rights, tags
+from tests.lab.full import cgroups, commands, ec2, embedded_metrics, loop, policy_simulator, tags
 from tests.lab.full.architectures import ARM
 from tests.lab.full.arm_builder import ArmBuilder
 from tests.lab.full.machine import FullMachine
-from tests.lab.full.metadata import InstanceMetadata, Switchboard
+from tests.lab.full.metadata import InstanceMetadata, MetadataRouter
 from tests.lab.full.network import Bridge
 from tests.lab.group import Group, GroupPlan
 from tests.lab.iam import ACCOUNT, PARTITION
-from tests.lab.machines import Machine, Site
+from tests.lab.machines import Machine, MachineSpec
 from tests.lab.region import REGION, Region
-from tests.lab.settings import FASTER, merged
-from tests.lab.user_data import settings_in, user_data
+from tests.lab.settings import FAST_SETTINGS, deep_merge
+from tests.lab.user_data import render_user_data, settings_from_user_data
 
 ROOT_DEVICE = "/dev/xvda"
 DATA_DEVICE = "/dev/sdf"
@@ -49,16 +49,16 @@ class FullRegion(Region):
         self.alone: dict[str, FullMachine] = {}  # the instances that RunInstances launched, by instance id
 
     def _open(self) -> None:
-        self.no_volumes = loop.why_not()
+        self.no_volumes = loop.unavailable_reason()
         super()._open()
-        self.board = Switchboard()
+        self.board = MetadataRouter()
         self._stack.callback(self.board.close)
-        self.ec2 = ec2.Ec2(self.path / "images", self._boot_alone, self._machine_of)
-        self._stack.enter_context(ec2.steered(self.ec2))
-        self._stack.enter_context(commands.steered(self._machine_of))
-        self._stack.enter_context(rights.told())
-        self._stack.enter_context(tags.ending())
-        self._stack.enter_context(figures.extracted())
+        self.ec2 = ec2.Ec2(self.path / "images", self._boot_standalone, self._machine_of)
+        self._stack.enter_context(ec2.patch_moto_ec2(self.ec2))
+        self._stack.enter_context(commands.patch_moto_run_command(self._machine_of))
+        self._stack.enter_context(policy_simulator.patch_moto_policy_simulation())
+        self._stack.enter_context(tags.patch_moto_tag_removal())
+        self._stack.enter_context(embedded_metrics.extract_embedded_metrics())
 
     def register(self, image: ec2.Image, aws_region: str = REGION) -> str:
         """Register the image as an AMI, and return its id."""
@@ -84,11 +84,11 @@ class FullRegion(Region):
         devices = [ROOT_DEVICE] if self.no_volumes else [ROOT_DEVICE, DATA_DEVICE]
         node = {} if self.no_volumes else {"volume": "/var/lib/zookeeper"}
         own = {"cluster": plan.cluster, "aws": aws, "node": node, "zookeeper": {"heap": HEAP}}
-        tables = merged(merged(own, FASTER), plan.settings)
+        tables = deep_merge(deep_merge(own, FAST_SETTINGS), plan.settings)
         return {
             **super()._launch_template(plan, role),
             "ImageId": self.register(self.image),
-            "UserData": Base64EncodedString.from_raw_string(user_data(tables)),
+            "UserData": Base64EncodedString.from_raw_string(render_user_data(tables)),
             "MetadataOptions": {"HttpTokens": "required", "InstanceMetadataTags": "enabled"},
             "BlockDeviceMappings": [
                 {"DeviceName": device, "Ebs": {"VolumeSize": 8, "DeleteOnTermination": True}} for device in devices
@@ -98,27 +98,27 @@ class FullRegion(Region):
     def _machine(self, instance: Instance, group: Group) -> FullMachine:
         asg = group.asg
         template = asg.ec2_launch_template.get_version(asg.launch_template_version).data
-        return self._wired(instance, role_of(template["IamInstanceProfile"]))
+        return self._make_connected_machine(instance, role_of_profile(template["IamInstanceProfile"]))
 
     def group_of(self, asg: FakeAutoScalingGroup) -> Group:
         """Return the group object. For a group that the API created, the settings come from its user data."""
         key = GroupPlan(asg.name, "", aws_region=asg.region).key
         if key not in self.groups:
-            told = settings_in(asg.user_data.decode())
-            plan = GroupPlan(asg.name, told["cluster"], asg.max_size, aws_region=asg.region, bucket=told["aws"]["bucket"])
+            settings = settings_from_user_data(asg.user_data.decode())
+            plan = GroupPlan(asg.name, settings["cluster"], asg.max_size, aws_region=asg.region, bucket=settings["aws"]["bucket"])
             self.groups[key] = Group(self, plan)
         return self.groups[key]
 
-    def _boot_alone(self, instance: Instance, profile: Mapping[str, str]) -> None:
-        machine = self.alone[instance.id] = self._wired(instance, role_of(profile) if profile else "")
+    def _boot_standalone(self, instance: Instance, profile: Mapping[str, str]) -> None:
+        machine = self.alone[instance.id] = self._make_connected_machine(instance, role_of_profile(profile) if profile else "")
         self.tell(f"{instance.id} launched at {instance.private_ip} by RunInstances")
         machine.power_on()
 
-    def _wired(self, instance: Instance, role: str) -> FullMachine:
+    def _make_connected_machine(self, instance: Instance, role: str) -> FullMachine:
         address = instance.private_ip
         self.network.groups[address] = instance.security_groups
         self._imds[instance.id] = self.board.connect(address, InstanceMetadata(self.autoscaling, instance, role))
-        site = Site(
+        site = MachineSpec(
             instance_id=instance.id,
             address=address,
             zone=instance.availability_zone,
@@ -136,7 +136,7 @@ class FullRegion(Region):
         hostname = instance.private_dns_name.partition(".")[0]
         return self._hardware(instance, site, hostname, data, log)
 
-    def _hardware(self, instance: Instance, site: Site, hostname: str, data: str, log: str) -> FullMachine:
+    def _hardware(self, instance: Instance, site: MachineSpec, hostname: str, data: str, log: str) -> FullMachine:
         """Return the kind of machine that runs this instance. `data` and `log` are the ids of its volumes."""
         layers = self.ec2.layers[instance.image_id]
         if instance.architecture == ARM.name:
@@ -163,11 +163,11 @@ class FullRegion(Region):
             machine.power_cut()
         super()._switch_off()
         cgroups.remove(self.path.name)
-        cgroups.remove_top()
+        cgroups.remove_lab_cgroup()
 
 
-def role_of(profile: Mapping[str, str]) -> str:
+def role_of_profile(profile: Mapping[str, str]) -> str:
     """Return the role of an instance profile. A launch template names the profile by name or by ARN."""
-    found = iam_backends[ACCOUNT][PARTITION].get_instance_profiles()
-    (role,) = next(known.roles for known in found if profile in ({"Name": known.name}, {"Arn": known.arn}))
+    profiles = iam_backends[ACCOUNT][PARTITION].get_instance_profiles()
+    (role,) = next(known.roles for known in profiles if profile in ({"Name": known.name}, {"Arn": known.arn}))
     return str(role.name)

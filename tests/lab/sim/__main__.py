@@ -7,7 +7,7 @@
 import argparse
 
 from tests.lab.sim import schedule, switches
-from tests.lab.sim.known_bad import BAD
+from tests.lab.sim.known_bad import BAD_POLICIES
 
 LEGEND = " seconds  who: [row of the policy's table] what it said"
 
@@ -17,15 +17,15 @@ def main() -> int:
     parser.add_argument("--seed", type=int, default=0, help="the schedule to replay")
     parser.add_argument("--shrink", action="store_true", help="leave out what its failure does not need")
     parser.add_argument("--bad", metavar="WORDS", help="with the bad policy whose words contain these")
-    given = parser.parse_args()
-    bad = [b for b in BAD if given.bad and given.bad in b.words]
-    if given.bad and not bad:
-        parser.error(f"no bad policy's words contain {given.bad!r}; there are: {'; '.join(b.words for b in BAD)}")
+    options = parser.parse_args()
+    bad = [b for b in BAD_POLICIES if options.bad and options.bad in b.words]
+    if options.bad and not bad:
+        parser.error(f"no bad policy's words contain {options.bad!r}; there are: {'; '.join(b.words for b in BAD_POLICIES)}")
     switch, loss = (bad[0].switch, bad[0].loss) if bad else ([], "")
-    with switches.off(switch):
-        outcome = schedule.run(given.seed, loss=loss)
-        if given.shrink and outcome.shown(loss):
-            outcome = shrink(given.seed, loss, outcome)
+    with switches.switched_off(switch):
+        outcome = schedule.run(options.seed, loss=loss)
+        if options.shrink and outcome.shown(loss):
+            outcome = shrink(options.seed, loss, outcome)
     print(LEGEND, *outcome.story, sep="\n")
     print("\n".join(outcome.found) or f"well after {outcome.seconds:.0f} s of quiet")
     return 1 if outcome.found else 0
@@ -33,7 +33,7 @@ def main() -> int:
 
 def shrink(seed: int, loss: str, outcome: schedule.Outcome) -> schedule.Outcome:
     left_out: frozenset[str] = frozenset()
-    for left_out, smaller in schedule.shrunk(seed, loss):
+    for left_out, smaller in schedule.shrink_schedule(seed, loss):
         outcome = smaller
         print(f"{len(schedule.PARTS) - len(left_out)} of {len(schedule.PARTS)} parts are left, and it still fails", flush=True)
     print(f"seed {seed}, with nothing but: {', '.join(p for p in schedule.PARTS if p not in left_out) or 'the plain schedule'}\n")

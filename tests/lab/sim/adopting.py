@@ -17,27 +17,27 @@ def adopt(sim: Simulation, unlisted: int = 0) -> None:
     The operator stops one server after the other and, some cycles of the node's timer later, types `zkboot adopt` on its node.
     EC2 does not list the last `unlisted` instances while the first node writes the record.
     """
-    nodes = built_by_others(sim)
+    nodes = start_unmanaged_ensemble(sim)
     known = {node: node.machine.known_at for node in nodes}
     for node in nodes[len(nodes) - unlisted :]:
         node.machine.known_at = math.inf
     for node in nodes:
         adopt_server(sim, node, nodes)
-        assert taken_in(node), f"{node.id}: {node.said}"
+        assert is_adopted(node), f"{node.id}: {node.said}"
         for other in nodes:
             other.machine.known_at = known[other]
-    all_taken_in(sim, nodes)
+    adopt_remaining_and_settle(sim, nodes)
 
 
 def adopt_two_at_once(sim: Simulation) -> None:
     """Two operators, who do not know of each other, each start to adopt a different server of the same five."""
-    nodes = built_by_others(sim, 5)
+    nodes = start_unmanaged_ensemble(sim, 5)
     for node in nodes[:2]:
         sim.ensemble.end(node.address, silent=False)
     for node in nodes[:2]:
         sim.command(node, "adopt", partial(adoptions.adopt_live_member, node.world, sim.settings, log_nothing, nodes[2].address))
-    sim.run(40.0, lambda: all(taken_in(node) for node in nodes[:2]))
-    all_taken_in(sim, nodes)
+    sim.run(40.0, lambda: all(is_adopted(node) for node in nodes[:2]))
+    adopt_remaining_and_settle(sim, nodes)
 
 
 def adopt_without_the_first(sim: Simulation) -> None:
@@ -45,7 +45,7 @@ def adopt_without_the_first(sim: Simulation) -> None:
 
     Another node that is in the record continues.
     """
-    nodes = built_by_others(sim, 5)
+    nodes = start_unmanaged_ensemble(sim, 5)
     first, *rest = nodes
 
     def script(node: Node, point: str) -> None:
@@ -58,12 +58,12 @@ def adopt_without_the_first(sim: Simulation) -> None:
     sim.command(first, "adopt", partial(adoptions.adopt_live_member, first.world, sim.settings, log_nothing, rest[0].address))
     sim.run(20.0, lambda: first.gone and all(node.said.startswith("halted: ") for node in rest))
     assert all("`zkboot adopt --through" in node.said for node in rest)
-    all_taken_in(sim, rest)
+    adopt_remaining_and_settle(sim, rest)
 
 
-def all_taken_in(sim: Simulation, nodes: list[Node]) -> None:
+def adopt_remaining_and_settle(sim: Simulation, nodes: list[Node]) -> None:
     for node in nodes:
-        if not taken_in(node):
+        if not is_adopted(node):
             adopt_server(sim, node, nodes)
     assert not any(node.files.archives for node in nodes), "a member's data was archived instead of taken in"
     sim.fleet.frozen = False
@@ -82,7 +82,7 @@ def adopt_what_had_registered(sim: Simulation) -> None:
     sim.fleet.frozen = True
     nodes = list(sim.nodes.values())
     sim.run(20.0, lambda: all(node.files.promised and "3 of 4 instances registered" in node.said for node in nodes))
-    set_up(sim, nodes)
+    set_up_by_hand(sim, nodes)
     sim.run(20.0, lambda: sim.leader() is not None and all(node.said.startswith("halted: ") for node in nodes))
     adopt_server(sim, nodes[0], nodes)
     sim.run(10.0)
@@ -90,10 +90,10 @@ def adopt_what_had_registered(sim: Simulation) -> None:
         sim.ensemble.end(node.address, silent=False)
     sim.run(40.0)
     sim.scale(3)
-    all_taken_in(sim, nodes)
+    adopt_remaining_and_settle(sim, nodes)
 
 
-def built_by_others(sim: Simulation, size: int = 3) -> list[Node]:
+def start_unmanaged_ensemble(sim: Simulation, size: int = 3) -> list[Node]:
     """Start an ensemble of `size` servers without zkboot. zkboot halts beside each server.
 
     From here on no instance is launched.
@@ -102,12 +102,12 @@ def built_by_others(sim: Simulation, size: int = 3) -> list[Node]:
     sim.run(10.0, lambda: len(sim.nodes) == size)
     sim.fleet.frozen = True
     nodes = list(sim.nodes.values())
-    set_up(sim, nodes)
+    set_up_by_hand(sim, nodes)
     sim.run(10.0, lambda: sim.leader() is not None and all(node.said for node in nodes))
     return nodes
 
 
-def set_up(sim: Simulation, nodes: list[Node]) -> None:
+def set_up_by_hand(sim: Simulation, nodes: list[Node]) -> None:
     """Set up the servers as an operator does by hand."""
     lines = tuple(Server(number, node.address) for number, node in enumerate(nodes, 1))
     for number, node in enumerate(nodes, 1):
@@ -127,11 +127,11 @@ def adopt_server(sim: Simulation, node: Node, nodes: list[Node]) -> None:
         for other in nodes:
             if other is not node and other.up and other.files.generation is None:
                 sim.ensemble.start(other.id, other.address, other.files)
-        if not taken_in(node):
+        if not is_adopted(node):
             sim.run(4.0)
             sim.command(node, f"adopt --through {through.address}", typed)
-            sim.run(40.0, lambda: taken_in(node))
+            sim.run(40.0, lambda: is_adopted(node))
 
 
-def taken_in(node: Node) -> bool:
+def is_adopted(node: Node) -> bool:
     return node.files.generation is not None and node.said.startswith("healthy")

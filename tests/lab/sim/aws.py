@@ -29,12 +29,12 @@ class Bucket:
         self.wrote: Callable[[str, bytes], None] = lambda key, body: None
 
     def get(self, key: str, listing_entry: ListingEntry | None = None) -> StoredObject | None:
-        found = self._objects.get(key)
-        return StoredObject(found[0], found[1], found[2], float(int(self._now()))) if found else None
+        entry = self._objects.get(key)
+        return StoredObject(entry[0], entry[1], entry[2], float(int(self._now()))) if entry else None
 
     def put(self, key: str, body: bytes, if_match: str | None) -> str:
-        found = self._objects.get(key)
-        if (found[1] if found else None) != if_match:
+        entry = self._objects.get(key)
+        if (entry[1] if entry else None) != if_match:
             raise StaleState(f"{key}: precondition failed")
         etag = f'"{hashlib.md5(body).hexdigest()}"'
         self._objects[key] = (body, etag, float(math.floor(self._now())))
@@ -43,11 +43,11 @@ class Bucket:
         return etag
 
     def list(self, prefix: str) -> tuple[ListingEntry, ...]:
-        found = self._listed.get(prefix)
-        if found is None:
-            found = tuple(ListingEntry(k, e, m) for k, (_, e, m) in sorted(self._objects.items()) if k.startswith(prefix))
-            self._listed[prefix] = found
-        return found
+        listing = self._listed.get(prefix)
+        if listing is None:
+            listing = tuple(ListingEntry(k, e, m) for k, (_, e, m) in sorted(self._objects.items()) if k.startswith(prefix))
+            self._listed[prefix] = listing
+        return listing
 
     def delete(self, key: str) -> None:
         self._objects.pop(key, None)
@@ -79,10 +79,10 @@ class Machine:
         self._told: Instance | None = None  # the last answer
 
     def instance(self) -> Instance:
-        told = self._told
-        if told is None or told.state != self.state or told.lifecycle != self.lifecycle:
-            told = self._told = Instance(self.id, self.address, self.zone, self.state, self.lifecycle, self.template)
-        return told
+        description = self._told
+        if description is None or description.state != self.state or description.lifecycle != self.lifecycle:
+            description = self._told = Instance(self.id, self.address, self.zone, self.state, self.lifecycle, self.template)
+        return description
 
     def told(self, at: float, remembered: float) -> Instance | None:
         """Return EC2's answer about this instance.
@@ -108,7 +108,7 @@ class Fleet:
         self.new_images = False  # the launch template changes every 30 seconds
         self.template = ""
         self.launch_timeout = 0.0  # seconds for which an instance that died during its launch stays in the group
-        self.remembers = 120.0  # seconds for which EC2 still lists a terminated instance
+        self.lists_terminated_seconds = 120.0  # seconds for which EC2 still lists a terminated instance
         self.delay: Callable[[], float] = lambda: 0.0  # seconds until EC2 knows a new instance
         self.shuts_down: Callable[[], float] = lambda: 0.0  # seconds of a shutdown until EC2 says `terminated`
         self.orderly: Callable[[Machine], float] = lambda machine: 0.0  # begins a shutdown in order, and returns its seconds
@@ -174,8 +174,10 @@ class Fleet:
     def describe(self, me: str, instance_ids: frozenset[str]) -> Group:
         now = self._now()
         asked = [m for m in self.machines.values() if m.lifecycle or m.id in instance_ids]
-        found = {m.id: told for m in asked if (told := m.told(now - self.lag(me), self.remembers))}
-        return Group(self.desired, found, me in found, float(math.floor(now)), self.template)
+        instances = {
+            m.id: description for m in asked if (description := m.told(now - self.lag(me), self.lists_terminated_seconds))
+        }
+        return Group(self.desired, instances, me in instances, float(math.floor(now)), self.template)
 
     def complete(self, me: str, hook: str) -> bool:
         """Complete that hook with CONTINUE, and return whether the hook was waiting."""

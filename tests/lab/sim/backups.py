@@ -11,7 +11,7 @@ from random import Random
 from typing import TYPE_CHECKING, NamedTuple
 
 from tests.lab.sim import streams
-from tests.lab.sim.files import Generation, Kept, Transaction, written
+from tests.lab.sim.files import GenerationFile, QuarantineContent, Transaction, client_writes
 from zkboot.backup import manifest as manifests
 from zkboot.backup.manifest import DAMAGED_SUFFIX, MANIFEST_SUFFIX, TARBALL_SUFFIX, VERIFIED_SUFFIX, Manifest, TarballFile
 from zkboot.backup.restore_source import parse_restore_source
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 NO_SHA = "0" * 64
 
 
-class Objects:
+class BackupBucket:
     """The bucket of the backups and the stream (zkboot.backup.store.Store)."""
 
     def __init__(self, now: Callable[[], float]) -> None:
@@ -63,7 +63,7 @@ class Objects:
         return 0
 
 
-class Copied(NamedTuple):
+class SimulatedBackup(NamedTuple):
     """One backup: its description and its content."""
 
     about: BackupSummary
@@ -71,18 +71,18 @@ class Copied(NamedTuple):
 
     @property
     def writes(self) -> set[int]:
-        return written(self.log)
+        return client_writes(self.log)
 
 
 class Backups:
     """All backups that were made, oldest first, and the stream after them."""
 
     def __init__(self, sim: Simulation) -> None:
-        self.made: list[Copied] = []
+        self.made: list[SimulatedBackup] = []
         self.damaged: set[str] = set()  # backups with damaged data
         self.found: set[str] = set()  # damaged backups whose damage was found
-        self.objects = Objects(lambda: sim.now)
-        self.stream = streams.Truth()
+        self.objects = BackupBucket(lambda: sim.now)
+        self.stream = streams.StreamOracle()
         self._sim = sim
         self._newest: dict[str, tuple[int, float, BackupSummary | None]] = {}
 
@@ -121,7 +121,7 @@ class Backups:
         parts = [(TARBALL_SUFFIX, b""), (MANIFEST_SUFFIX, manifests.serialize_manifest(made)), (VERIFIED_SUFFIX, b"{}")]
         for ending, body in parts[:2] if len(self.made) % 3 == 2 else parts:
             self.objects.put(f"{self.prefix}{name}{ending}", body)
-        self.made.append(Copied(seed_files.summarize_backup(made, 0.0), list(files.log)))
+        self.made.append(SimulatedBackup(seed_files.summarize_backup(made, 0.0), list(files.log)))
         node.tell(f"backup {name} is made, up to {files.zxid:#x}")
 
     def newest(self, cluster_id: str, find: Callable[[str], BackupSummary | None]) -> BackupSummary | None:
@@ -134,46 +134,46 @@ class Backups:
             self._newest[cluster_id] = self.objects.changes, then, found
         return found._replace(age=found.age + now - then) if found and found.age is not None else found
 
-    def newest_whole(self) -> Copied | None:
+    def newest_undamaged(self) -> SimulatedBackup | None:
         return next((copied for copied in reversed(self.made) if copied.about.name not in self.damaged), None)
 
-    def whole(self) -> list[Copied]:
+    def whole(self) -> list[SimulatedBackup]:
         return [copied for copied in self.made if copied.about.name not in self.damaged]
 
     def writes(self) -> set[int]:
         """Return all writes in undamaged backups."""
         return set[int]().union(*(copied.writes for copied in self.whole()))
 
-    def like(self, source: str, asked: float) -> set[int]:
+    def restorable_writes(self, source: str, asked: float) -> set[int]:
         """Return the writes that the bucket had for a restore, when the node asked for the newest state at that time.
 
         These are the writes of the chosen backup and of each undamaged backup of the same generation, and what the stream adds.
         """
         chosen = self.named(source)
         same = (copied.writes for copied in self.whole() if copied.about.identity == chosen.about.identity)
-        return chosen.writes.union(*same) | written(self.stream.reach([copied.log for copied in self.whole()], asked))
+        return chosen.writes.union(*same) | client_writes(self.stream.reach([copied.log for copied in self.whole()], asked))
 
     def streamed(self) -> set[int]:
         """Return the writes that the stream can bring back now."""
-        return written(self.stream.reach([copied.log for copied in self.whole()], self._sim.now))
+        return client_writes(self.stream.reach([copied.log for copied in self.whole()], self._sim.now))
 
-    def named(self, source: str) -> Copied:
+    def named(self, source: str) -> SimulatedBackup:
         return next(copied for copied in self.made if copied.about.name == parse_restore_source(source).backup_name)
 
     def at(self, source: str) -> set[int]:
         """Return the writes that were there at this moment."""
         last = parse_restore_source(source).end_zxid
-        return self.named(source).writes if last is None else written(self.stream.upto(last))
+        return self.named(source).writes if last is None else client_writes(self.stream.upto(last))
 
 
-def allow(sim: Simulation) -> None:
+def allow_auto_restore(sim: Simulation) -> None:
     """Let zkboot restore a backup by itself if it is at most one day old."""
     sim.settings = sim.settings._replace(ensemble=sim.settings.ensemble._replace(auto_restore=86_400.0))
 
 
-def keep(sim: Simulation, random: Random) -> None:
+def schedule_backups(sim: Simulation, random: Random) -> None:
     """Back up the leader from time to time. One in five of these backups turns out to be damaged when it is restored."""
-    allow(sim)
+    allow_auto_restore(sim)
 
     def due() -> None:
         leader = sim.leader()
@@ -227,7 +227,7 @@ class NodeBackups(node_backups.NodeBackups):
 
     def make_final_backup(self, log: Callable[[str], None], keep_alive: Callable[[], None]) -> None:
         self._asked("back up")
-        files, newest = self._node.files, self._all.newest_whole()
+        files, newest = self._node.files, self._all.newest_undamaged()
         if not files.mounted or files.generation is None or files.log is None:
             raise UnknownFact("there is nothing to back up")
         if not files.loadable:
@@ -270,11 +270,11 @@ class NodeBackups(node_backups.NodeBackups):
         files = self._node.files
         files.begun += 1
         files.archives.append(
-            Kept(
+            QuarantineContent(
                 QuarantineEntry(name, found.identity, found.epoch, found.zxid),
                 transactions,
                 found.epoch,
-                Generation(identity, server_id, seeded=True, fenced=False),
+                GenerationFile(identity, server_id, seeded=True, fenced=False),
                 None,
             )
         )

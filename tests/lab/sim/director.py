@@ -4,22 +4,22 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
-from tests.lab.sim import stories
-from tests.lab.sim.backups import allow
+from tests.lab.sim import basic_scenarios
+from tests.lab.sim.backups import allow_auto_restore
 from tests.lab.sim.ensemble import Process
 from tests.lab.sim.node import Node
 from tests.lab.sim.simulation import Simulation, Violation
 from zkboot.model import ClusterRecord, Mode, Report, ReportedState
 from zkboot.record import store as records
 
-PATIENCE = 60.0
+TIMEOUT_SECONDS = 60.0
 
 
-class Missed(Exception):
+class SituationNotReached(Exception):
     """The schedule did not reach the intended situation, so it proves nothing."""
 
 
-class Hold:
+class Breakpoint:
     """A pause of one node at its next point of that name."""
 
     def __init__(self, node: Node, point: str) -> None:
@@ -32,25 +32,25 @@ class Director:
 
     def __init__(self, sim: Simulation) -> None:
         self.sim = sim
-        self._holds: list[Hold] = []
+        self._holds: list[Breakpoint] = []
         self._volumes: dict[Node, dict[str, object]] = {}
         sim.script = self._at
 
     # --- time
 
-    def hold(self, node: Node, point: str) -> Hold:
+    def hold(self, node: Node, point: str) -> Breakpoint:
         """Pause the node at its next point whose name contains `point`."""
-        hold = Hold(node, point)
+        hold = Breakpoint(node, point)
         self._holds.append(hold)
         return hold
 
-    def reach(self, node: Node, point: str, patience: float = PATIENCE) -> Hold:
+    def reach(self, node: Node, point: str, patience: float = TIMEOUT_SECONDS) -> Breakpoint:
         """Pause the node at that point, and let time pass until the node has reached it."""
         hold = self.hold(node, point)
         self.wait(lambda: hold.there, f"{node.id} at `{point}`", patience)
         return hold
 
-    def release(self, *holds: Hold) -> None:
+    def release(self, *holds: Breakpoint) -> None:
         for hold in holds:
             if hold not in self._holds:
                 continue
@@ -58,16 +58,16 @@ class Director:
             if hold.there and hold.node.up and hold.node.fiber.busy:
                 self.sim.resume(hold.node)
 
-    def wait(self, until: Callable[[], Any], what: str, patience: float = PATIENCE) -> None:
+    def wait(self, until: Callable[[], Any], what: str, patience: float = TIMEOUT_SECONDS) -> None:
         """Let time pass until the condition is true. Raises Missed if it does not become true."""
         if not until() and not self.sim.run(patience, lambda: bool(until())):
-            said = "\n    ".join(f"{n.id}: {n.said}" for n in self.sim.living())
-            raise Missed(f"never seen: {what}\n    {said}")
+            messages = "\n    ".join(f"{n.id}: {n.said}" for n in self.sim.living())
+            raise SituationNotReached(f"never seen: {what}\n    {messages}")
 
     def run(self, seconds: float) -> None:
         self.sim.run(seconds)
 
-    def calm(self) -> None:
+    def end_faults_and_settle(self) -> None:
         """End all faults, and wait until all nodes are well. Violations are in the ledger."""
         self.release(*self._holds)
         self.sim.islands = {}
@@ -80,9 +80,9 @@ class Director:
         with suppress(Violation):
             self.sim.settle()
 
-    def ends_well(self) -> None:
+    def assert_recovers(self) -> None:
         """End all faults. Raises AssertionError with the events if there was a violation."""
-        self.calm()
+        self.end_faults_and_settle()
         assert not self.sim.ledger.found, "\n".join([*self.sim.story[-80:], *self.sim.ledger.found])
 
     def _at(self, node: Node, point: str) -> None:
@@ -99,11 +99,11 @@ class Director:
 
         From here on the group does not replace instances.
         """
-        stories.create(self.sim, size)
+        basic_scenarios.scale_and_settle(self.sim, size)
         self.sim.fleet.frozen = True
         return sorted(self.sim.living(), key=lambda n: n.id)
 
-    def creating(self, point: str) -> Hold:
+    def creating(self, point: str) -> Breakpoint:
         """Launch three machines, and pause the one that creates the cluster at this point of the same cycle."""
         self.sim.fleet.desired = 3
         self.wait(lambda: len(self.sim.nodes) == 3, "three machines")
@@ -113,7 +113,7 @@ class Director:
         self.release(*(hold for hold in holds if hold is not seed))
         return seed
 
-    def another(self, desired: int) -> Node:
+    def launch_another(self, desired: int) -> Node:
         """Set the desired capacity, and return the next machine that is launched. No machine is launched after it."""
         had = set(self.sim.nodes)
         self.sim.fleet.desired, self.sim.fleet.frozen = desired, False
@@ -122,9 +122,9 @@ class Director:
         return next(node for key, node in self.sim.nodes.items() if key not in had)
 
     def record(self) -> ClusterRecord:
-        found = records.read_record(self.sim.bucket, "c")
-        assert found is not None
-        return found[0]
+        stored = records.read_record(self.sim.bucket, "c")
+        assert stored is not None
+        return stored[0]
 
     def report(self, node: Node) -> Report | None:
         return records.read_report(self.sim.bucket, "c", node.id)
@@ -158,7 +158,7 @@ class Director:
         leader = self.sim.leader()
         assert leader is not None
         self.sim.backups.make(self.sim.nodes[leader.name])
-        allow(self.sim)
+        allow_auto_restore(self.sim)
 
     # --- faults
 

@@ -19,7 +19,7 @@ class Killed(BaseException):
     """The process of this cycle was killed. Nothing after this point happens."""
 
 
-class Odds:
+class FaultOdds:
     """Random events at points or calls, each with its own chance.
 
     It draws how often an event will not happen: one draw for many points.

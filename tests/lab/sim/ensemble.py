@@ -26,27 +26,27 @@ from functools import lru_cache
 from operator import attrgetter
 
 from tests.lab.sim.engine import Scheduler
-from tests.lab.sim.files import Files, Renamed, Transaction
+from tests.lab.sim.files import Files, Transaction, UnsyncedRename
 from zkboot.model import ClusterIdentity, Configuration, Mode, Reconfiguration, Role
 from zkboot.policy.terms import majority_of
 
 EPOCH_BITS = 32
-UNSYNCED = 5.0  # seconds after which ext4 has written a rename that was never synced
+UNSYNCED_RENAME_SECONDS = 5.0  # seconds after which ext4 has written a rename that was never synced
 
 
-Key = tuple[int, str]  # id and address
+ServerKey = tuple[int, str]  # id and address
 BY_ADDRESS = attrgetter("address")
 
 
 @lru_cache(4096)
-def voters_of(configuration: Configuration) -> tuple[frozenset[Key], int]:
+def voters_and_majority(configuration: Configuration) -> tuple[frozenset[ServerKey], int]:
     """Return the voters, and how many of them are a majority."""
-    found = frozenset((v.id, v.address) for v in configuration.voters)
-    return found, majority_of(len(found))
+    voters = frozenset((v.id, v.address) for v in configuration.voters)
+    return voters, majority_of(len(voters))
 
 
 @lru_cache(4096)
-def observers_of(configuration: Configuration) -> frozenset[Key]:
+def observers_of(configuration: Configuration) -> frozenset[ServerKey]:
     return frozenset((o.id, o.address) for o in configuration.observers)
 
 
@@ -65,7 +65,7 @@ class Process:
         self.clock, now = clock, clock()
         self.name, self.address, self.files = name, address, files
         self.id = files.server_id
-        self.key: Key = (self.id, address)
+        self.key: ServerKey = (self.id, address)
         self.started = now
         self.ready = now + 0.4
         self.state = State.STARTING
@@ -74,7 +74,7 @@ class Process:
         self.answered = self.flushed = 0
         self.pending = files.next if files.next and files.next.version > files.committed.version else None
         self._seen: tuple[Configuration | None, Configuration | None] = (None, None)
-        self._electorates: tuple[tuple[frozenset[Key], int], ...] = ()
+        self._electorates: tuple[tuple[frozenset[ServerKey], int], ...] = ()
         files.next = None
         if files.log is None and files.marked:
             files.log = []
@@ -104,11 +104,11 @@ class Process:
         return (self.committed, self.pending) if newer and self.pending else (self.committed,)
 
     @property
-    def electorates(self) -> tuple[tuple[frozenset[Key], int], ...]:
+    def electorates(self) -> tuple[tuple[frozenset[ServerKey], int], ...]:
         """The voters of each of these one or two configurations, and how many of them are a majority."""
         committed, pending = self.files.committed, self.pending
         if self._seen[0] is not committed or self._seen[1] is not pending:
-            self._seen, self._electorates = (committed, pending), tuple(map(voters_of, self.views))
+            self._seen, self._electorates = (committed, pending), tuple(map(voters_and_majority, self.views))
         return self._electorates
 
     def counts(self, other: "Process") -> bool:
@@ -127,7 +127,7 @@ class Process:
         own = self.committed.find_server(self.id)
         return own is not None and own.role is Role.PARTICIPANT
 
-    def finds(self, leader: "Process") -> bool:
+    def can_find_leader(self, leader: "Process") -> bool:
         """Return whether this server connects to that leader.
 
         It connects only to members of its committed configuration (Learner.findLeader).
@@ -143,13 +143,15 @@ class Process:
         getInitLastLoggedZxid).
         """
         unnamed = self.committed.find_server(self.id) is None
-        return self.finds(best) and (not unnamed or best.rank[:2] >= self.rank[:2])
+        return self.can_find_leader(best) and (not unnamed or best.rank[:2] >= self.rank[:2])
 
     def adopt(self, configuration: Configuration) -> None:
         """Take over a newer committed configuration."""
         if configuration.version <= self.committed.version:
             return
-        self.files.renamed = Renamed(self.clock() + UNSYNCED, configuration, self.files.committed, self.files.next)
+        self.files.renamed = UnsyncedRename(
+            self.clock() + UNSYNCED_RENAME_SECONDS, configuration, self.files.committed, self.files.next
+        )
         self.files.committed = configuration
         if self.pending and self.pending.version <= configuration.version:
             self.pending = None
@@ -160,7 +162,7 @@ class Process:
         self.pending = self.files.next = configuration
 
 
-def voting(leader: Process, processes: Iterable[Process]) -> list[Process]:
+def non_observers(leader: Process, processes: Iterable[Process]) -> list[Process]:
     """Return the servers that are not observers in the leader's committed configuration.
 
     Observers neither count as in step nor acknowledge writes.
@@ -169,18 +171,18 @@ def voting(leader: Process, processes: Iterable[Process]) -> list[Process]:
     return [p for p in processes if p.key not in observers]
 
 
-def leads_on(log: list[Transaction] | None, leaders: list[Transaction]) -> bool:
+def is_log_prefix(log: list[Transaction] | None, leader_log: list[Transaction]) -> bool:
     """Whether the leader's log continues `log`. Otherwise the syncing server gets a snapshot."""
     if not log:
         return log is not None
-    return len(log) <= len(leaders) and leaders[len(log) - 1] == log[-1]
+    return len(log) <= len(leader_log) and leader_log[len(log) - 1] == log[-1]
 
 
-class Refused(Exception):
+class ReconfigurationRefused(Exception):
     """The ensemble refused a reconfiguration. Nothing changed."""
 
 
-class Lost(Exception):
+class ConnectionLost(Exception):
     """The connection was lost. It is unknown whether the change happened."""
 
 
@@ -235,7 +237,7 @@ class Ensemble:
         return Mode.NONE
 
     def voting_followers(self, leader: Process) -> set[Process]:
-        return {f for f in voting(leader, leader.heard) if self.in_step(f) and leader.counts(f)}
+        return {f for f in non_observers(leader, leader.heard) if self.in_step(f) and leader.counts(f)}
 
     def in_step(self, process: Process) -> bool:
         return process.state is State.FOLLOWING and process.synced_at <= self._scheduler.now and process.files.log is not None
@@ -278,15 +280,15 @@ class Ensemble:
             follows = follower.leader is leader and follower.state is State.FOLLOWING
             if follows and self._connected(leader, follower):
                 heard[follower] = now
-            elif (follower.alive and not follows) or self._said_goodbye(follower) or now - at > self._stale:
+            elif (follower.alive and not follows) or self._closed_connections(follower) or now - at > self._stale:
                 del heard[follower]
         if not leader.enough((leader, *heard)):
             self.tell(f"{leader.name}: server {leader.id} stops leading: its followers are gone")
             self._look(leader)
-        elif self.in_vain(leader) and self.can_acknowledge(leader):
+        elif self.has_uncommitted_proposal(leader) and self.can_acknowledge(leader):
             self._commit(leader, leader.views[-1])
 
-    def _said_goodbye(self, process: Process) -> bool:
+    def _closed_connections(self, process: Process) -> bool:
         return not process.alive and process not in self._silent
 
     def _follow(self, follower: Process) -> None:
@@ -298,7 +300,7 @@ class Ensemble:
                 self._copy(leader, follower)
             follower.behind = False
         elif (leader.alive and (leader.state is not State.LEADING or follower not in leader.heard)) or (
-            self._said_goodbye(leader) or now - follower.heard.get(leader, 0.0) > self._stale
+            self._closed_connections(leader) or now - follower.heard.get(leader, 0.0) > self._stale
         ):
             self._look(follower)
 
@@ -317,7 +319,7 @@ class Ensemble:
     def _copy(self, leader: Process, follower: Process) -> None:
         files = follower.files
         assert leader.files.log is not None
-        if not leads_on(files.log, leader.files.log):
+        if not is_log_prefix(files.log, leader.files.log):
             files.begins = leader.files.zxid
         files.log, follower.served = list(leader.files.log), leader.served
         files.current_epoch = files.accepted_epoch = leader.files.current_epoch
@@ -352,9 +354,11 @@ class Ensemble:
         for leader in self.running:
             if leader.state is not State.LEADING or not looking.counts(leader) or not self._connected(looking, leader):
                 continue
-            there = {leader} | {f for f in self.running if f.leader is leader and self._connected(looking, f)}
-            there = set(voting(leader, there))  # an observer's answer does not count for the question which server leads
-            if not looking.enough(there):
+            reachable = {leader} | {f for f in self.running if f.leader is leader and self._connected(looking, f)}
+            reachable = set(
+                non_observers(leader, reachable)
+            )  # an observer's answer does not count for the question which server leads
+            if not looking.enough(reachable):
                 continue
             if looking.files.accepted_epoch > leader.files.current_epoch:
                 continue  # "Leaders epoch ... less than accepted epoch"
@@ -381,7 +385,7 @@ class Ensemble:
             }
             group = {p for p in group if p.state is State.LOOKING and p.enough(group)}
             if best in group and best.enough({p for p in group if best.counts(p)}):
-                self._lead_off(best, group)
+                self._start_leading(best, group)
 
     def _outvoted(self, process: Process, candidates: list[Process], best: Process | None = None) -> bool:
         """Return whether that server sees a better candidate than itself, or than `best`."""
@@ -392,11 +396,11 @@ class Ensemble:
             if c is not process
         )
 
-    def _lead_off(self, leader: Process, group: set[Process]) -> None:
+    def _start_leading(self, leader: Process, group: set[Process]) -> None:
         now = self._scheduler.now
         epoch = max(p.files.accepted_epoch for p in group) + 1
         if self.drop and self._scheduler.random.random() < self.drop:
-            self._promise_in_vain(epoch, leader, group)
+            self._fail_after_epoch_accepted(epoch, leader, group)
             return
         leader.files.accepted_epoch = leader.files.current_epoch = epoch
         new = leader.views[-1]
@@ -413,7 +417,7 @@ class Ensemble:
         if not leader.is_voter():
             self._look(leader)
 
-    def _promise_in_vain(self, epoch: int, leader: Process, group: set[Process]) -> None:
+    def _fail_after_epoch_accepted(self, epoch: int, leader: Process, group: set[Process]) -> None:
         """Let a leader fail before it has a quorum, like a leader that cannot write.
 
         Some servers have already accepted its epoch.
@@ -427,15 +431,15 @@ class Ensemble:
     # --- writes
 
     def can_acknowledge(self, leader: Process) -> bool:
-        return leader.gray != "stuck" and leader.enough(voting(leader, (leader, *self._receivers(leader))))
+        return leader.gray != "stuck" and leader.enough(non_observers(leader, (leader, *self._receivers(leader))))
 
-    def in_vain(self, leader: Process) -> bool:
+    def has_uncommitted_proposal(self, leader: Process) -> bool:
         """Return whether the server leads with a proposed configuration that is not committed yet."""
         return leader.state is State.LEADING and len(leader.views) > 1
 
     def _receivers(self, leader: Process) -> list[Process]:
         now = self._scheduler.now
-        found = [
+        receivers = [
             f
             for f in leader.heard
             if f.leader is leader
@@ -445,7 +449,7 @@ class Ensemble:
             and f.files.log is not None
             and self._connected(leader, f)
         ]
-        return sorted(found, key=BY_ADDRESS) if len(found) > 1 else found
+        return sorted(receivers, key=BY_ADDRESS) if len(receivers) > 1 else receivers
 
     def write(self, leader: Process, what: int | ClusterIdentity) -> int | None:
         """Write a transaction.
@@ -459,14 +463,14 @@ class Ensemble:
         for process in got:
             assert process.files.log is not None
             process.files.log.append(transaction)
-        if leader.enough(voting(leader, got)):
+        if leader.enough(non_observers(leader, got)):
             for process in got:
                 process.served = transaction.zxid
             return transaction.zxid
-        self._unless_followed(leader, got, "a write found no majority")
+        self._step_down_unless_followed(leader, got, "a write found no majority")
         return None
 
-    def _unless_followed(self, leader: Process, got: set[Process], why: str) -> None:
+    def _step_down_unless_followed(self, leader: Process, got: set[Process], why: str) -> None:
         """Let the leader stop, unless a majority of each of its configurations follows it. Observers count here."""
         if leader.enough(got):
             self.tell(f"{leader.name}: server {leader.id} leads on, and commits nothing: {why}")
@@ -508,41 +512,41 @@ class Ensemble:
         """
         leader = self.leader_of(through)
         if leader is None or leader.state is not State.LEADING or "stuck" in (leader.gray, through.gray):
-            raise Lost
+            raise ConnectionLost
         # A leader that is cut off does not know it yet, and sends its proposal to the servers that it still reaches.
         followers = [f for f in leader.heard if f.leader is leader and self.in_step(f) and not f.behind]
-        believed = voting(leader, (leader, *followers))
+        believed = non_observers(leader, (leader, *followers))
         if not leader.enough(believed):
-            raise Lost
+            raise ConnectionLost
         if len(leader.views) > 1:
-            raise Refused("a reconfiguration is in progress")
+            raise ReconfigurationRefused("a reconfiguration is in progress")
         if change.version != leader.committed.version:
-            raise Refused(f"the version is {leader.committed.version:#x}")
+            raise ReconfigurationRefused(f"the version is {leader.committed.version:#x}")
         ids = {s.id for s in change.joining} | set(change.leaving)
         servers = [s for s in leader.committed.servers if s.id not in ids] + list(change.joining)
         leader.counter += 1
         new = Configuration((leader.files.current_epoch << EPOCH_BITS) + leader.counter, tuple(sorted(servers)))
-        voters, most = voters_of(new)
+        voters, most = voters_and_majority(new)
         if not voters or len(voters & {p.key for p in believed}) < most:
             leader.counter -= 1
-            raise Refused("no quorum of the new voters is in step")
+            raise ReconfigurationRefused("no quorum of the new voters is in step")
         got = {leader, *(f for f in self._reached(leader) if f.address not in deaf)}
-        for process in voting(leader, sorted(got, key=BY_ADDRESS)):
+        for process in non_observers(leader, sorted(got, key=BY_ADDRESS)):
             process.propose(new)
-        if not leader.enough(voting(leader, got)):
-            self._unless_followed(leader, got, "the reconfiguration found no majority")
-            raise Lost
+        if not leader.enough(non_observers(leader, got)):
+            self._step_down_unless_followed(leader, got, "the reconfiguration found no majority")
+            raise ConnectionLost
         self.committing(leader)
         self._commit(leader, new)
         if leader.state is not State.LEADING or not through.alive or through.state is State.LOOKING:
-            raise Lost
+            raise ConnectionLost
 
     def _commit(self, leader: Process, new: Configuration) -> None:
         leader.adopt(new)
         if leader.files.generation is not None:
             self.committed[leader.files.generation.identity] = new
-        told = self._reached(leader)
-        for process in told:
+        reached = self._reached(leader)
+        for process in reached:
             process.adopt(new)
         lines = ",".join(f"{s.id}{'o' if s.role is Role.OBSERVER else ''}" for s in new.servers)
         self.tell(f"{leader.name}: configuration {new.version:#x} is now {lines}")

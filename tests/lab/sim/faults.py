@@ -16,7 +16,7 @@ from zkboot.record import json_format
 from zkboot.stream.search import NoBackupBeforeRestorePoint
 from zkboot.tls.tls_stages import STAGE_BY_TLS_SETTING
 
-NEWER = json_format.SCHEMA_WITH_TLS + 1  # the older of two versions does not understand this schema
+NEWER_SCHEMA = json_format.SCHEMA_WITH_TLS + 1  # the older of two versions does not understand this schema
 
 
 class Faults:
@@ -38,7 +38,7 @@ class Faults:
             self.unmount: 1,
             self.terminate: 12 if self.orderly else 4,
             self.part: 2,
-            self.aws_away: 2,
+            self.cut_off_from_aws: 2,
             self.resize: 4,
             self.damage: 1,
             self.damage_unseen: 1,
@@ -64,11 +64,11 @@ class Faults:
         most = self.random.choice((max(1, (len(nodes) - 1) // 2), len(nodes)))
         return self.random.sample(nodes, self.random.randint(1, most)) if nodes else []
 
-    def a_while(self) -> float:
+    def random_duration(self) -> float:
         return self.random.choice((1.0, 8.0, 30.0))
 
-    def for_a_while(self, end: Callable[[], None]) -> None:
-        self.sim.after(self.a_while(), end)
+    def end_after_random_duration(self, end: Callable[[], None]) -> None:
+        self.sim.after(self.random_duration(), end)
 
     def mixed(self, node: Node) -> None:
         """Prepare a new instance. Its zkboot may have another version, and its disk may be mounted late."""
@@ -89,14 +89,14 @@ class Faults:
 
     def newer(self, node: Node) -> None:
         """Give that node the newer zkboot from now on, if the schedule has two versions."""
-        if self.two_versions and node.schema != NEWER:
-            node.schema = NEWER
+        if self.two_versions and node.schema != NEWER_SCHEMA:
+            node.schema = NEWER_SCHEMA
             node.tell("its zkboot is the newer one from now on")
 
     def power_cut(self) -> list[Node]:
         nodes = self.some()
         for node in nodes:
-            self.sim.power_cut(node, self.a_while())
+            self.sim.power_cut(node, self.random_duration())
         return nodes
 
     def stop(self) -> None:
@@ -146,7 +146,7 @@ class Faults:
         for node in self.power_cut():
             node.tell("its data volume is not mounted")
             node.files.mounted = False
-            self.for_a_while(partial(setattr, node.files, "mounted", True))
+            self.end_after_random_duration(partial(setattr, node.files, "mounted", True))
 
     def terminate(self) -> None:
         for node in self.some():
@@ -154,7 +154,7 @@ class Faults:
 
     def stop_instances(self) -> None:
         for node in self.some():
-            self.sim.stop_instance(node, self.a_while())
+            self.sim.stop_instance(node, self.random_duration())
 
     def rolling_restart(self, own: random.Random) -> None:
         """Type `zkboot restart`, and let it come some way. If TLS changes in this schedule, all get the same setting."""
@@ -176,13 +176,13 @@ class Faults:
 
     def part(self) -> None:
         self.sim.part(*self.some())
-        self.for_a_while(self.sim.islands.clear)
+        self.end_after_random_duration(self.sim.islands.clear)
 
-    def aws_away(self) -> None:
+    def cut_off_from_aws(self) -> None:
         for node in self.some():
             node.tell("AWS does not answer")
             node.aws = False
-            self.for_a_while(partial(setattr, node, "aws", True))
+            self.end_after_random_duration(partial(setattr, node, "aws", True))
 
     def resize(self) -> None:
         self.sim.scale(self.random.choice((1, 2, 3, 4, 5, 7, 0)))
@@ -192,9 +192,9 @@ class Faults:
         self.sim.tell("--- EC2's answers are of a while ago")
         seconds = {node.id: self.random.choice((0.0, 4.0, 12.0)) for node in self.sim.living()}
         self.sim.fleet.lag = lambda me: seconds.get(me, 0.0)
-        self.for_a_while(self.timely)
+        self.end_after_random_duration(self.end_ec2_lag)
 
-    def timely(self) -> None:
+    def end_ec2_lag(self) -> None:
         self.sim.fleet.lag = lambda me: 0.0
 
     def jump(self) -> None:
@@ -213,7 +213,7 @@ class Faults:
         """
         leave = partial(cycle_commands.leave_and_stop, node.world, node.settings, log_nothing)
         self.sim.command(node, "leave", lambda: leave() if self.sim.odds else "given up")
-        self.for_a_while(partial(self.sim.interrupt, node))
+        self.end_after_random_duration(partial(self.sim.interrupt, node))
 
     def operator(self) -> None:
         """Let an operator type a command on some node, at any moment."""
@@ -248,4 +248,4 @@ class Faults:
             lambda: forced_recovery.start_new_generation(node.world, node.settings, log_nothing, command, live, source),
         )
         if self.random.random() < 0.3:
-            self.for_a_while(partial(self.sim.interrupt, node))
+            self.end_after_random_duration(partial(self.sim.interrupt, node))

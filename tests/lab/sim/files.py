@@ -21,17 +21,17 @@ class Transaction(NamedTuple):
     what: int | ClusterIdentity
 
 
-class Kept(NamedTuple):
+class QuarantineContent(NamedTuple):
     """One entry of the quarantine: its description and its content."""
 
     about: QuarantineEntry
     log: list[Transaction]
     accepted_epoch: int
-    generation: "Generation | None"
+    generation: "GenerationFile | None"
     committed: Configuration | None
 
 
-class Generation(NamedTuple):
+class GenerationFile(NamedTuple):
     """The content of the generation file."""
 
     identity: ClusterIdentity
@@ -41,7 +41,7 @@ class Generation(NamedTuple):
     over: bool = False
 
 
-class Renamed(NamedTuple):
+class UnsyncedRename(NamedTuple):
     """A new committed configuration whose rename ZooKeeper did not sync. A power cut before `until` undoes the rename."""
 
     until: float
@@ -50,7 +50,7 @@ class Renamed(NamedTuple):
     next: Configuration | None
 
 
-ON_VOLUME = (
+DATA_VOLUME_FIELDS = (
     "log",
     "begins",
     "current_epoch",
@@ -80,7 +80,7 @@ class Files:
         self.committed: Configuration | None = None  # zoo.cfg's dynamic file
         self.next: Configuration | None = None  # .dynamic.next
         self.kept: Configuration | None = None  # zkboot's copy of it
-        self.renamed: Renamed | None = None
+        self.renamed: UnsyncedRename | None = None
         self.notes: dict[str, object] = {}
         self.promised = False
         self.promised_empty = False  # the disk had no loadable data when it was promised, whatever it holds now
@@ -95,10 +95,10 @@ class Files:
         self.marked = False
         self.damaged = False
         self.torn = False  # the damage can be repaired
-        self.generation: Generation | None = None
+        self.generation: GenerationFile | None = None
         self.built_as: int | None = None  # the server id from before zkboot adopted the server
         self.archived = 0
-        self.archives: list[Kept] = []
+        self.archives: list[QuarantineContent] = []
         self.thrown_away: set[int] = set()
 
     def forget_rename(self, now: float) -> bool:
@@ -111,7 +111,7 @@ class Files:
 
     def take_out(self) -> dict[str, object]:
         """Replace the data volume by an empty one, and return the content of the old volume by name."""
-        held: dict[str, object] = {name: getattr(self, name) for name in ON_VOLUME}
+        held: dict[str, object] = {name: getattr(self, name) for name in DATA_VOLUME_FIELDS}
         self.new_volume()
         return held | {"begun": self.begun}
 
@@ -142,19 +142,21 @@ class Files:
     def pending(self) -> Configuration | None:
         """The pending configuration: the server's own file, or zkboot's copy of it."""
         committed = self.committed.version if self.committed else -1
-        found = [c for c in (self.next, self.kept) if c is not None and c.version > committed]
-        return max(found, key=lambda c: c.version, default=None)
+        candidates = [c for c in (self.next, self.kept) if c is not None and c.version > committed]
+        return max(candidates, key=lambda c: c.version, default=None)
 
     def writes(self) -> set[int]:
         """Return every client's write that this node holds and can load, directly or after a repair."""
-        return self.archived_writes() | (written(self.log) if self.log is not None and (self.loadable or self.torn) else set())
+        return self.archived_writes() | (
+            client_writes(self.log) if self.log is not None and (self.loadable or self.torn) else set()
+        )
 
     def archived_writes(self) -> set[int]:
-        kept = {write for kept in self.archives if not kept.about.damaged for write in written(kept.log)}
+        kept = {write for kept in self.archives if not kept.about.damaged for write in client_writes(kept.log)}
         return kept | self.thrown_away
 
 
-def written(log: list[Transaction]) -> set[int]:
+def client_writes(log: list[Transaction]) -> set[int]:
     """Return the clients' writes in a log."""
     return {t.what for t in log if isinstance(t.what, int)}
 
@@ -167,35 +169,35 @@ class NodeDisk:
 
     def inspect(self) -> Disk:
         self._point("disk read")
-        f = self._files
-        if not f.mounted:
-            return Disk(DiskState.UNKNOWN, why="not mounted", promised=f.promised)
-        made = f.generation
+        files = self._files
+        if not files.mounted:
+            return Disk(DiskState.UNKNOWN, why="not mounted", promised=files.promised)
+        made = files.generation
         about = Disk(
             DiskState.EMPTY,
             identity=made.identity if made else None,
             server_id=made.server_id if made else None,
-            myid=None if made else f.built_as,
+            myid=None if made else files.built_as,
             seeded=made.seeded if made else False,
             fenced=made.fenced if made else False,
             over=made.over if made else False,
-            marked=f.marked,
-            promised=f.promised,
-            archives=tuple(k.about for k in f.archives),
+            marked=files.marked,
+            promised=files.promised,
+            archives=tuple(k.about for k in files.archives),
         )
-        if f.log is None:
+        if files.log is None:
             return about
-        data = DiskData(f.current_epoch, f.accepted_epoch, f.zxid, f.committed, f.pending)
-        if f.damaged:
-            return about._replace(state=DiskState.DAMAGED, why="log.1: checksum", data=data, has_torn_log=f.torn)
+        data = DiskData(files.current_epoch, files.accepted_epoch, files.zxid, files.committed, files.pending)
+        if files.damaged:
+            return about._replace(state=DiskState.DAMAGED, why="log.1: checksum", data=data, has_torn_log=files.torn)
         return about._replace(state=DiskState.DATA, data=data)
 
     def repair_torn_logs(self) -> bool:
-        f = self._mounted()
+        files = self._mounted()
         self._point("mend")
-        mended = f.torn
+        mended = files.torn
         if mended:
-            f.damaged = f.torn = False
+            files.damaged = files.torn = False
         return mended
 
     def quarantine_data(self) -> QuarantineEntry | None:
@@ -203,18 +205,18 @@ class NodeDisk:
 
         On a real disk, an unfinished archive reads as finished, and is finished before any other step.
         """
-        f = self._mounted()
+        files = self._mounted()
         self._point("archive")
-        if f.log is None:
+        if files.log is None:
             self._clear()
             return None
-        identity = f.generation.identity if f.generation else None
-        f.archived += 1
+        identity = files.generation.identity if files.generation else None
+        files.archived += 1
         made = QuarantineEntry(
-            f"{identity.generation if identity else 0}-{f.archived}", identity, f.current_epoch, f.zxid, f.damaged
+            f"{identity.generation if identity else 0}-{files.archived}", identity, files.current_epoch, files.zxid, files.damaged
         )
-        f.archives.append(Kept(made, f.log, f.accepted_epoch, f.generation, f.committed))
-        f.log, f.damaged, f.torn = None, False, False
+        files.archives.append(QuarantineContent(made, files.log, files.accepted_epoch, files.generation, files.committed))
+        files.log, files.damaged, files.torn = None, False, False
         self._clear()
         return made
 
@@ -228,38 +230,43 @@ class NodeDisk:
         self._files.log = None
 
     def move_back_from_quarantine(self, name: str) -> None:
-        f = self._mounted()
+        files = self._mounted()
         self._point("bring back")
-        kept = next((k for k in f.archives if k.about.name == name), None)
-        if f.log is not None or kept is None:
+        kept = next((k for k in files.archives if k.about.name == name), None)
+        if files.log is not None or kept is None:
             return
         self._clear()
-        f.archives.remove(kept)
-        f.log, f.damaged, f.generation, f.committed = kept.log, kept.about.damaged, kept.generation, kept.committed
-        f.begins = 0
-        f.current_epoch, f.accepted_epoch = kept.about.current_epoch, kept.accepted_epoch
+        files.archives.remove(kept)
+        files.log, files.damaged, files.generation, files.committed = (
+            kept.log,
+            kept.about.damaged,
+            kept.generation,
+            kept.committed,
+        )
+        files.begins = 0
+        files.current_epoch, files.accepted_epoch = kept.about.current_epoch, kept.accepted_epoch
 
     def adopt_data(self, identity: ClusterIdentity, server_id: int, configuration: Configuration) -> None:
-        f = self._mounted()
-        if not f.loadable or (f.generation is not None and f.generation.identity != identity):
+        files = self._mounted()
+        if not files.loadable or (files.generation is not None and files.generation.identity != identity):
             raise ZkbootError("the disk cannot be taken in")
         self._point("take in")
-        f.committed = configuration
+        files.committed = configuration
         self._point("take in 2")
-        f.generation = Generation(identity, server_id, seeded=False, fenced=False)
+        files.generation = GenerationFile(identity, server_id, seeded=False, fenced=False)
 
     def build_empty_seed(self, identity: ClusterIdentity, server_id: int, configuration: Configuration, epoch: int) -> None:
-        f = self._mounted()
-        assert f.log is None, "data in the way of a creation"
+        files = self._mounted()
+        assert files.log is None, "data in the way of a creation"
         self._clear()
-        f.begun += 1
+        files.begun += 1
         self._point("build empty 1")
-        f.current_epoch = f.accepted_epoch = epoch
-        f.committed = configuration
+        files.current_epoch = files.accepted_epoch = epoch
+        files.committed = configuration
         self._point("build empty 2")
-        f.marked = True
+        files.marked = True
         self._point("build empty 3")
-        f.generation = Generation(identity, server_id, seeded=True, fenced=False)
+        files.generation = GenerationFile(identity, server_id, seeded=True, fenced=False)
 
     def build_seed_from_own_data(
         self, identity: ClusterIdentity, server_id: int, configuration: Configuration, epoch: int
@@ -268,62 +275,64 @@ class NodeDisk:
 
         On a real disk, an unfinished build reads as if it had not begun, and is undone before a start.
         """
-        f = self._undamaged()
-        assert f.loadable, "nothing to seed from"
-        assert epoch >= max(f.accepted_epoch, f.zxid >> 32), "an epoch below one that was seen"
+        files = self._undamaged()
+        assert files.loadable, "nothing to seed from"
+        assert epoch >= max(files.accepted_epoch, files.zxid >> 32), "an epoch below one that was seen"
         self._point("build own")
-        f.current_epoch = f.accepted_epoch = epoch
-        f.committed, f.next, f.kept, f.marked = configuration, None, None, False
-        f.generation = Generation(identity, server_id, seeded=True, fenced=False)
+        files.current_epoch = files.accepted_epoch = epoch
+        files.committed, files.next, files.kept, files.marked = configuration, None, None, False
+        files.generation = GenerationFile(identity, server_id, seeded=True, fenced=False)
 
     def build_joiner(self, identity: ClusterIdentity, server_id: int, configuration: Configuration) -> None:
-        f = self._undamaged()
+        files = self._undamaged()
         own = configuration.find_server(server_id)
         assert own is not None, "a joiner's configuration without the joiner"
-        old = f.generation
-        assert f.log is None or (f.loadable and old is not None and old.identity == identity), "data in the way of a joiner"
-        if f.log is None:
+        old = files.generation
+        assert files.log is None or (files.loadable and old is not None and old.identity == identity), (
+            "data in the way of a joiner"
+        )
+        if files.log is None:
             self._clear()
-            f.begun += 1
+            files.begun += 1
         self._point("build joiner 1")
-        f.marked = False
-        f.committed = configuration
+        files.marked = False
+        files.committed = configuration
         self._point("build joiner 2")
-        seeded = f.log is not None and old is not None and old.seeded
-        f.generation = Generation(identity, server_id, seeded, seeded and old is not None and old.fenced)
+        seeded = files.log is not None and old is not None and old.seeded
+        files.generation = GenerationFile(identity, server_id, seeded, seeded and old is not None and old.fenced)
 
     def _clear(self) -> None:
-        f = self._files
-        f.generation, f.marked = None, False
-        f.current_epoch = f.accepted_epoch = 0
-        f.committed = f.next = f.kept = None
+        files = self._files
+        files.generation, files.marked = None, False
+        files.current_epoch = files.accepted_epoch = 0
+        files.committed = files.next = files.kept = None
 
     def expire_sessions_and_skip_sequences(self, epoch: int) -> str:
-        f = self._undamaged()
+        files = self._undamaged()
         self._point("rewind")
-        if f.log is not None and f.zxid >> 32 < epoch:
-            f.log = [*f.log, Transaction((epoch << 32) + 1, REWOUND)]
+        if files.log is not None and files.zxid >> 32 < epoch:
+            files.log = [*files.log, Transaction((epoch << 32) + 1, REWOUND)]
         return ""
 
     def mark_commit_point_passed(self) -> None:
-        f = self._mounted()
+        files = self._mounted()
         self._point("fence on disk")
-        if f.generation:
-            f.generation = f.generation._replace(fenced=True)
+        if files.generation:
+            files.generation = files.generation._replace(fenced=True)
 
     def mark_generation_replaced(self) -> None:
-        f = self._mounted()
+        files = self._mounted()
         self._point("mark over")
-        assert f.generation is not None, "a disk of no generation is marked"
-        f.generation = f.generation._replace(over=True)
+        assert files.generation is not None, "a disk of no generation is marked"
+        files.generation = files.generation._replace(over=True)
 
     def write_server_config(self, super_digest: str | None, set_pending_aside: bool, znode_count: int = 0) -> None:
-        f = self._mounted()
+        files = self._mounted()
         self._point("prepare start")
-        pending, f.renamed = f.pending, None
-        f.kept = f.next = None if set_pending_aside else pending
-        f.has_digest = f.has_digest or super_digest is not None
-        if not f.has_digest:
+        pending, files.renamed = files.pending, None
+        files.kept = files.next = None if set_pending_aside else pending
+        files.has_digest = files.has_digest or super_digest is not None
+        if not files.has_digest:
             raise UnknownFact("zoo.cfg has no super digest yet")
 
     def record_promise(self) -> None:
@@ -353,7 +362,7 @@ class NodeDisk:
 
         They were undamaged when the cycle began, otherwise no cycle would build on them.
         """
-        f = self._mounted()
-        if f.damaged:
+        files = self._mounted()
+        if files.damaged:
             raise ZkbootError("the data was damaged this moment")
-        return f
+        return files

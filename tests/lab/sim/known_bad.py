@@ -7,9 +7,9 @@ import argparse
 from collections.abc import Iterable
 from typing import Any, NamedTuple
 
-from tests.lab.patching import everywhere
-from tests.lab.sim import planned, schedule, switches
-from tests.lab.sim.clauses import LOST, TWO
+from tests.lab.patching import patches_in_package
+from tests.lab.sim import plan_check, schedule, switches
+from tests.lab.sim.clauses import TWO_LEADERS, WRITES_LOST
 from tests.lab.sim.files import NodeDisk
 from tests.lab.sim.switches import Switch
 from zkboot import actions
@@ -25,10 +25,10 @@ from zkboot.settings.loading import Settings
 from zkboot.stream.replay import Span, Stream
 from zkboot.world import World
 
-MOST = 3_000
+MAX_SCHEDULES = 3_000
 
 
-class Bad(NamedTuple):
+class BadPolicy(NamedTuple):
     """A policy that is known to be bad.
 
     `loss` is the violation that the policy must show. A cycle that fails, or nodes that do not become well, do not count. The
@@ -48,9 +48,9 @@ class Loss(NamedTuple):
     found: str
 
 
-UNWATCHED: Switch = [(planned, "READS", ("",)), (planned, "differences", lambda node, made: ())]
-REACHABLE: Any = Stream.truncate_at_first_gap
-TO_TAKE_OVER: Any = start_configuration.choose_replacement_configuration
+NO_PLAN_CHECK: Switch = [(plan_check, "READS", ("",)), (plan_check, "differences", lambda node, made: ())]
+ORIGINAL_REACHABLE: Any = Stream.truncate_at_first_gap
+ORIGINAL_CONFIGURATION_TO_TAKE_OVER: Any = start_configuration.choose_replacement_configuration
 
 
 def wipes_when_alone(world: World, settings: Settings, notes: NodeState) -> ObservedState:
@@ -67,54 +67,60 @@ def wipes_when_alone(world: World, settings: Settings, notes: NodeState) -> Obse
     return found
 
 
-def voters_that_answer(a: ActionContext, own: Configuration) -> Configuration | None:
+def voters_that_answer(context: ActionContext, own: Configuration) -> Configuration | None:
     """If there is no leader, start the server with only those members of its configuration that answer at this moment."""
-    if a.view.quorum is not None or a.view.find_own_server_entry(own) is None:
-        return TO_TAKE_OVER(a, own)
-    there = a.world.server.query_stats(frozenset(s.address for s in own.servers))
-    return own._replace(servers=tuple(s for s in own.servers if there[s.address] or s.address == a.this_instance.address))
+    if context.view.quorum is not None or context.view.find_own_server_entry(own) is None:
+        return ORIGINAL_CONFIGURATION_TO_TAKE_OVER(context, own)
+    answers = context.world.server.query_stats(frozenset(s.address for s in own.servers))
+    return own._replace(servers=tuple(s for s in own.servers if answers[s.address] or s.address == context.this_instance.address))
 
 
 def to_the_end_of_an_epoch(self: Stream, parts: Iterable[Span]) -> list[Span]:
-    return REACHABLE(self, list(parts)[:1])
+    return ORIGINAL_REACHABLE(self, list(parts)[:1])
 
 
-BAD: tuple[Bad, ...] = (
-    Bad("wipes its disk when it sees no leader", [(cycle, "observe", wipes_when_alone), *UNWATCHED], LOST, seen=364),
-    Bad("takes whoever does not answer for dead", switches.SILENT_IS_DEAD, TWO, seen=23),
-    Bad("knows no generation, nor a promise of one", switches.ANY_GENERATION + switches.NO_PROMISE, TWO, seen=837),
-    Bad("counts `empty` reports that are no longer true", switches.JOINED_UNREPORTED + switches.NO_PROMISE, LOST, seen=618),
-    Bad(
+BAD_POLICIES: tuple[BadPolicy, ...] = (
+    BadPolicy(
+        "wipes its disk when it sees no leader", [(cycle, "observe", wipes_when_alone), *NO_PLAN_CHECK], WRITES_LOST, seen=364
+    ),
+    BadPolicy("takes whoever does not answer for dead", switches.SILENT_IS_DEAD, TWO_LEADERS, seen=23),
+    BadPolicy("knows no generation, nor a promise of one", switches.ANY_GENERATION + switches.NO_PROMISE, TWO_LEADERS, seen=837),
+    BadPolicy(
+        "counts `empty` reports that are no longer true", switches.JOINED_UNREPORTED + switches.NO_PROMISE, WRITES_LOST, seen=618
+    ),
+    BadPolicy(
         "counts the voters from who is present",
-        everywhere(actions, "configuration_to_take_over", voters_that_answer),
-        TWO,
+        patches_in_package(actions, "configuration_to_take_over", voters_that_answer),
+        TWO_LEADERS,
         seen=37,
     ),
-    Bad(
+    BadPolicy(
         "restores a backup without the stream",
         [(node_backups, "newest_in", node_backups.find_newest_backup_without_stream)],
-        LOST,
+        WRITES_LOST,
         seen=345,
     ),
-    Bad("reads the stream no further than a new epoch", [(Stream, "reachable", to_the_end_of_an_epoch)], LOST, seen=1947),
+    BadPolicy(
+        "reads the stream no further than a new epoch", [(Stream, "reachable", to_the_end_of_an_epoch)], WRITES_LOST, seen=1947
+    ),
 )
 
 
-def first_loss(bad: Bad, begin: int = 0) -> Loss | None:
+def find_first_loss(bad: BadPolicy, begin: int = 0) -> Loss | None:
     """Play schedules with full checks only, from the seed `begin` on, and return the first loss."""
-    with switches.off(bad.switch):
-        for seed in range(begin, begin + MOST):
-            if found := schedule.run(seed, frozenset({"quick checks"}), bad.loss).shown(bad.loss):
-                return Loss(seed + 1, found.splitlines()[0])
+    with switches.switched_off(bad.switch):
+        for seed in range(begin, begin + MAX_SCHEDULES):
+            if violation := schedule.run(seed, frozenset({"quick checks"}), bad.loss).shown(bad.loss):
+                return Loss(seed + 1, violation.splitlines()[0])
     return None
 
 
 def main() -> int:
     about = "After how many random schedules each bad policy loses something."
     argparse.ArgumentParser(prog="python -m tests.lab.sim.known_bad", description=about).parse_args()
-    for bad in BAD:
-        loss = first_loss(bad)
-        print(f"{bad.words:<50} {f'after {loss.schedules}: {loss.found}' if loss else f'nothing in {MOST}'}", flush=True)
+    for bad in BAD_POLICIES:
+        loss = find_first_loss(bad)
+        print(f"{bad.words:<50} {f'after {loss.schedules}: {loss.found}' if loss else f'nothing in {MAX_SCHEDULES}'}", flush=True)
     return 0
 
 

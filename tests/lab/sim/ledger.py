@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from tests.lab.sim.files import REWOUND, Files, written
+from tests.lab.sim.files import REWOUND, Files, client_writes
 from zkboot.model import ClusterIdentity, ClusterRecord, GenerationState
 from zkboot.policy.terms import majority_of
 from zkboot.record import store as records
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from tests.lab.sim.simulation import Simulation
 
 CLUSTER = "c"
-MOST_GENERATIONS = 30
+MAX_GENERATIONS = 30
 
 
 class Write(NamedTuple):
@@ -70,17 +70,17 @@ class Ledger:
         if identity is not None and identity.generation > self._served:
             self._served = identity.generation
             self._expect_accepted(leader.files)
-            self._expect_told(leader.files)
+            self._expect_sessions_ended(leader.files)
 
     def _expect_accepted(self, files: Files) -> None:
         if files.zxid < self.seen_zxid:
             # A server refuses a client that has seen a newer zxid ("client must try another server").
             self.broken(f"clients have seen {self.seen_zxid:#x} and are refused by a leader at {files.zxid:#x}")
 
-    def _expect_told(self, files: Files) -> None:
+    def _expect_sessions_ended(self, files: Files) -> None:
         """Check a generation's first write: if an acknowledged write is missing, no session from that time may be left."""
         log = files.log or []
-        ended, held = max(t.zxid for t in log if t.what == REWOUND or t is log[0]), written(log)
+        ended, held = max(t.zxid for t in log if t.what == REWOUND or t is log[0]), client_writes(log)
         if untold := [w.number for w in self.acknowledged.values() if w.zxid > ended and w.number not in held]:
             self.broken(f"clients keep their sessions, although writes that they saw are missing: {untold[:5]}")
 
@@ -95,9 +95,9 @@ class Ledger:
     def wrote(self, key: str, body: bytes) -> None:
         if key != records.record_key(CLUSTER):
             return
-        found = records.read_record(self._sim.bucket, CLUSTER)
-        assert found is not None
-        new, old = found[0], self.record
+        stored = records.read_record(self._sim.bucket, CLUSTER)
+        assert stored is not None
+        new, old = stored[0], self.record
         self.records.append(new)
         self._sim.tell(
             f"record {new.revision}: generation {new.generation} {new.state}, seed {new.seed}"
@@ -110,7 +110,7 @@ class Ledger:
             self.broken(f"cluster {old.cluster_id} was begun anew, as {new.cluster_id}")
         elif new.revision <= old.revision or new.generation < old.generation:
             self.broken(f"the record went backwards: {old.revision} -> {new.revision}")
-        if new.generation > MOST_GENERATIONS:
+        if new.generation > MAX_GENERATIONS:
             self.broken("generation follows generation without end")
             self._sim.over = True
         if new.generation == old.generation and new.seed != old.seed:
@@ -130,7 +130,7 @@ class Ledger:
         whatever its disk holds now. The data in its archives does not count as lost.
         """
         if old.intent is not None:
-            self._commanded(new)
+            self._excuse_operator_loss(new)
             return
         if old.state is GenerationState.CREATED:
             remaining = self.remaining(ClusterIdentity(old.cluster_id, old.generation))
@@ -141,14 +141,14 @@ class Ledger:
         for node in self._sim.living():  # a node that stopped for an operator command takes its promise back
             held |= node.files.archived_writes() if node.files.promised_empty else node.files.writes()
         if new.state is GenerationState.RESTORING:
-            held |= self._sim.backups.like(new.source, self._sim.nodes[new.seed].backups.asked_at)
+            held |= self._sim.backups.restorable_writes(new.source, self._sim.nodes[new.seed].backups.asked_at)
         if new.state is GenerationState.RESEEDING:
             held |= self._sim.backups.streamed()
         self._excuse_all_but(held)
         if new.state is GenerationState.CREATING:
             self.excused |= {w.number for w in self.acknowledged.values() if w.generation not in old.created}
 
-    def _commanded(self, new: ClusterRecord) -> None:
+    def _excuse_operator_loss(self, new: ClusterRecord) -> None:
         """Excuse the writes that the chosen node does not hold, because an operator accepted this loss.
 
         For a backup, see `_restored`.
@@ -222,7 +222,7 @@ class Ledger:
         for other in self._sim.living():
             if other is not node:
                 # If a disk was damaged while its server ran, the server goes on from memory.
-                kept |= other.files.writes() | (written(other.files.log or []) if other.process() else set())
+                kept |= other.files.writes() | (client_writes(other.files.log or []) if other.process() else set())
         return kept
 
     # --- the end

@@ -15,7 +15,7 @@ from typing import Any, TypeVar
 from tests.lab import servers
 from tests.lab.servers import Member
 from tests.lab.sim.aws import Machine
-from tests.lab.sim.ensemble import Lost
+from tests.lab.sim.ensemble import ConnectionLost
 from tests.lab.sim.node import Node
 from tests.lab.sim.simulation import Simulation
 from zkboot.errors import StaleState, UnknownFact
@@ -24,16 +24,18 @@ from zkboot.zookeeper.config import dynamic_config, pending_config
 from zkboot.zookeeper.file_formats import txnlog
 
 T = TypeVar("T")
-PATIENCE = 60.0  # simulated seconds that a condition may take to become true
-FIRST_TRANSACTION = 16 + 8 + 4  # offset of the first transaction in a log: after the file's header, the checksum and the length
-ROUNDS = 4  # rounds without a result after which an election will not succeed
+TIMEOUT_SECONDS = 60.0  # simulated seconds that a condition may take to become true
+FIRST_TRANSACTION_OFFSET = (
+    16 + 8 + 4
+)  # offset of the first transaction in a log: after the file's header, the checksum and the length
+FAILED_ELECTION_ROUNDS = 4  # rounds without a result after which an election will not succeed
 
 
 def damage_logs(folder: Path) -> None:
     """Damage the first transaction of each log below the folder. A server may run on the logs."""
     for log in folder.rglob("version-2/log.*"):
         with log.open("r+b") as file:
-            file.seek(FIRST_TRANSACTION)
+            file.seek(FIRST_TRANSACTION_OFFSET)
             file.write(b"damaged")
 
 
@@ -45,7 +47,7 @@ def tear_logs(data_dir: Path) -> None:
             log.write_bytes(content[: last.offset] + content[last.offset :][:7] + content[last.offset :])
 
 
-class Player(Member):
+class ScenarioMember(Member):
     """A simulated or a real member."""
 
     def kill(self) -> None: ...
@@ -70,7 +72,7 @@ class Player(Member):
         The server must be stopped.
         """
 
-    def looks_in_vain(self) -> None:
+    def wait_for_failed_election(self) -> None:
         """Let enough time pass for an election, and expect none to succeed."""
 
     def refuses_its_leader(self) -> None:
@@ -81,7 +83,7 @@ class Player(Member):
         self.wait(f"server {self.number} to exit", lambda: not self.server.inspect_process().running)
 
 
-class Real(Player, servers.Machine):
+class RealMember(ScenarioMember, servers.Machine):
     """A member with a real server."""
 
     kill = servers.Machine.kill
@@ -106,9 +108,9 @@ class Real(Player, servers.Machine):
         text = dynamic_config.format_with_version(proposed)
         Path(pending_config.next_file_path(str(self.conf))).write_text(text)
 
-    def looks_in_vain(self) -> None:
+    def wait_for_failed_election(self) -> None:
         before = self._rounds()
-        self.wait("rounds of an election", lambda: self._rounds() >= before + ROUNDS)
+        self.wait("rounds of an election", lambda: self._rounds() >= before + FAILED_ELECTION_ROUNDS)
 
     def refuses_its_leader(self) -> None:
         self.wait("a leader to be refused", lambda: self.log().count("is less than accepted epoch") > 1)
@@ -120,14 +122,14 @@ class Real(Player, servers.Machine):
         return int((self.root / "run/zookeeper.pid").read_text().split()[0])
 
 
-class Simulated(Player):
+class SimulatedMember(ScenarioMember):
     """A member in the simulated world. Its node runs no cycles."""
 
     def __init__(self, sim: Simulation, number: int) -> None:
         self._sim = sim
         self._node = Node(sim, Machine(f"i-{number}", f"10.0.0.{number}", "zone", 0.0))
         self.number, self.address = number, self._node.address
-        self.disk, self.server = self._node.disk, Asked(self._node)
+        self.disk, self.server = self._node.disk, SimulatedServerApi(self._node)
 
     def kill(self) -> None:
         self._sim.islands.pop(self.address, None)  # a frozen member too
@@ -148,20 +150,20 @@ class Simulated(Player):
     def forget(self, committed: Configuration, proposed: Configuration) -> None:
         self._node.files.committed, self._node.files.next = committed, proposed
 
-    def looks_in_vain(self) -> None:
+    def wait_for_failed_election(self) -> None:
         self._sim.run(5.0)
 
     def refuses_its_leader(self) -> None:
-        self.looks_in_vain()
+        self.wait_for_failed_election()
 
     def wait(self, what: str, ask: Callable[[], T | None]) -> T:
-        assert ask() or self._sim.run(PATIENCE, lambda: bool(ask())), f"waited in vain for {what}"
+        assert ask() or self._sim.run(TIMEOUT_SECONDS, lambda: bool(ask())), f"waited in vain for {what}"
         answer = ask()
         assert answer
         return answer
 
 
-class Asked:
+class SimulatedServerApi:
     """The ServerApi of a simulated member.
 
     If a frozen member is a new voter, its leader still counts the member as synced, but the proposal does not reach the member.
@@ -178,7 +180,7 @@ class Asked:
         thawed, self._node.sim.islands = frozen, {}
         try:
             ensemble.reconfigure(ensemble.processes[address], change, frozen)
-        except Lost as error:
+        except ConnectionLost as error:
             raise UnknownFact("no answer in time") from error
         finally:
             self._node.sim.islands = thawed
@@ -189,24 +191,24 @@ class Asked:
 
 
 @contextmanager
-def real(root: Path, count: int) -> Iterator[list[Player]]:
-    made = [Real(root, number, client_timeout=2) for number in range(1, count + 1)]
+def real_members(root: Path, count: int) -> Iterator[list[ScenarioMember]]:
+    members = [RealMember(root, number, client_timeout=2) for number in range(1, count + 1)]
     try:
-        yield list(made)
+        yield list(members)
     finally:
-        for member in made:
+        for member in members:
             if member.server.inspect_process().running:
                 member.kill()
 
 
 @contextmanager
-def simulated(count: int) -> Iterator[list[Player]]:
+def simulated_members(count: int) -> Iterator[list[ScenarioMember]]:
     sim = Simulation(1)
     sim.ledger.write = lambda: None  # type: ignore[method-assign]
     try:
-        yield [Simulated(sim, number) for number in range(1, count + 1)]
+        yield [SimulatedMember(sim, number) for number in range(1, count + 1)]
     finally:
         sim.close()
 
 
-__all__ = ["Player", "StaleState", "real", "simulated"]
+__all__ = ["ScenarioMember", "StaleState", "real_members", "simulated_members"]

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, cast
 from tests.lab.sim.aws import Machine
 from tests.lab.sim.backups import NodeBackups
 from tests.lab.sim.engine import Fiber, Killed
-from tests.lab.sim.ensemble import EPOCH_BITS, Lost, Process, Refused, State
+from tests.lab.sim.ensemble import EPOCH_BITS, ConnectionLost, Process, ReconfigurationRefused, State
 from tests.lab.sim.files import Files, NodeDisk
 from tests.lab.sim.tls import NodeTls
 from zkboot import model
@@ -59,7 +59,7 @@ class Node:
         self.pause = 0.0  # seconds until its next cycle, while it repeats its sentence
         self.at_step = lambda when, name: self.point(f"{when} {name}")
         self.disk = NodeDisk(self.files, machine.address, self.point)
-        self.link = Link(self)
+        self.link = NodeLink(self)
         self.backups = NodeBackups(self, self.link.asked)
         self.world = World(
             self.link, self.link, self.link, self.link, self.disk, self.link, self.backups, NodeTls(self.files, self.point)
@@ -132,7 +132,7 @@ class Node:
         return back
 
 
-class Link:
+class NodeLink:
     """One node's Store, GroupApi, Metadata, ServerApi and Clock."""
 
     def __init__(self, node: Node) -> None:
@@ -239,10 +239,10 @@ class Link:
 
     def inspect_process(self, wait_longer: bool = False) -> model.ServerProcess:
         self.node.point("process")
-        found = self.node.process()
-        if found is None:
+        running = self.node.process()
+        if running is None:
             return model.ServerProcess()
-        return model.ServerProcess(True, self._sim.now - found.started, self._sim.ensemble.mode(found))
+        return model.ServerProcess(True, self._sim.now - running.started, self._sim.ensemble.mode(running))
 
     def start(self) -> None:
         self.node.point("server start")
@@ -260,23 +260,26 @@ class Link:
         return {a: self._peer(a) for a in sorted(addresses)}
 
     def _peer(self, address: str) -> ServerStats | None:
-        found = self._sim.ensemble.processes.get(address)
-        if found is None or found.state is State.STARTING or not self._sim.reach(self.node.address, address):
+        process = self._sim.ensemble.processes.get(address)
+        if process is None or process.state is State.STARTING or not self._sim.reach(self.node.address, address):
             return None
-        mode = self._sim.ensemble.mode(found)
+        mode = self._sim.ensemble.mode(process)
         if mode is not Mode.LEADER:
-            return ServerStats(mode, found.files.zxid if mode is not Mode.NONE else 0)
-        followers = len(self._sim.ensemble.voting_followers(found))
-        begun = found.files.current_epoch << EPOCH_BITS  # a leader reports the start of its epoch before its first transaction
-        servers = (self._sim.ensemble.processes.get(observer.address) for observer in found.committed.observers)
-        observers = sum(one is not None and self._sim.ensemble.leader_of(one) is found for one in servers)
-        return ServerStats(mode, max(found.files.zxid, begun), followers, len(found.committed.voters), observers)
+            return ServerStats(mode, process.files.zxid if mode is not Mode.NONE else 0)
+        followers = len(self._sim.ensemble.voting_followers(process))
+        begun = process.files.current_epoch << EPOCH_BITS  # a leader reports the start of its epoch before its first transaction
+        servers = (self._sim.ensemble.processes.get(observer.address) for observer in process.committed.observers)
+        observers = sum(
+            observer_process is not None and self._sim.ensemble.leader_of(observer_process) is process
+            for observer_process in servers
+        )
+        return ServerStats(mode, max(process.files.zxid, begun), followers, len(process.committed.voters), observers)
 
     def _serving(self, address: str) -> Process:
-        found = self._sim.ensemble.processes.get(address)
-        if found is None or not self._sim.reach(self.node.address, address) or self._sim.ensemble.mode(found) is Mode.NONE:
+        process = self._sim.ensemble.processes.get(address)
+        if process is None or not self._sim.reach(self.node.address, address) or self._sim.ensemble.mode(process) is Mode.NONE:
             raise UnknownFact(f"{address}:2181 does not serve")
-        return found
+        return process
 
     def set_quorum_tcp_timeouts(self) -> None:
         """Do nothing: the simulation has no connections."""
@@ -284,24 +287,24 @@ class Link:
     def probe_health(self, address: str) -> model.ProbeResult | None:
         """Run a health probe. The simulated logs leave out the probe's transactions."""
         self.node.point("pulse")
-        found, ensemble = self._serving(address), self._sim.ensemble
-        leader = ensemble.leader_of(found)
-        works = leader is not None and ensemble.can_acknowledge(leader) and found.gray != "stuck"
-        found.answered += works
-        found.flushed += found.gray != "unflushed"
-        zxid = max(found.served, found.files.current_epoch << EPOCH_BITS) + found.answered
-        seconds = 0.001 if works and found.gray != "overloaded" else None
-        differs = leader is not None and (found.gray == "differs") != (leader.gray == "differs")
-        counters = zxid, found.answered, found.flushed
-        return model.ProbeResult(seconds, ensemble.mode(found), *counters, deaf=found.gray == "deaf", differs=differs)
+        process, ensemble = self._serving(address), self._sim.ensemble
+        leader = ensemble.leader_of(process)
+        works = leader is not None and ensemble.can_acknowledge(leader) and process.gray != "stuck"
+        process.answered += works
+        process.flushed += process.gray != "unflushed"
+        zxid = max(process.served, process.files.current_epoch << EPOCH_BITS) + process.answered
+        seconds = 0.001 if works and process.gray != "overloaded" else None
+        differs = leader is not None and (process.gray == "differs") != (leader.gray == "differs")
+        counters = zxid, process.answered, process.flushed
+        return model.ProbeResult(seconds, ensemble.mode(process), *counters, deaf=process.gray == "deaf", differs=differs)
 
     def read_configuration_and_identity(self, address: str) -> ConfigurationAndIdentity:
         self.node.point("view")
-        found = self._serving(address)
-        leader = self._sim.ensemble.leader_of(found)
-        if leader is not None and (self._sim.ensemble.in_vain(leader) or "stuck" in (leader.gray, found.gray)):
+        process = self._serving(address)
+        leader = self._sim.ensemble.leader_of(process)
+        if leader is not None and (self._sim.ensemble.has_uncommitted_proposal(leader) or "stuck" in (leader.gray, process.gray)):
             raise UnknownFact(f"{address}:2181 gave no session within 15 s: it may be without a quorum")
-        return ConfigurationAndIdentity(found.committed, self._sim.ensemble.identity(found))
+        return ConfigurationAndIdentity(process.committed, self._sim.ensemble.identity(process))
 
     def compare_with_leader(self, address: str, leader_address: str) -> CanaryComparison:
         before = self.query_stats(frozenset({leader_address}))[leader_address]
@@ -315,13 +318,13 @@ class Link:
         self, address: str, password: str, change: Reconfiguration, on_committed: Callable[[], None] = lambda: None
     ) -> Configuration:
         self.node.point("reconfigure request")
-        found = self._serving(address)
+        process = self._serving(address)
         dies = any(s.address == self.node.address for s in change.joining) and self._sim.chance("dies joining")
         try:
-            self._sim.ensemble.reconfigure(found, change, set(self._sim.ensemble.processes) if dies else ())
-        except Refused as e:
+            self._sim.ensemble.reconfigure(process, change, set(self._sim.ensemble.processes) if dies else ())
+        except ReconfigurationRefused as e:
             raise StaleState(str(e)) from e
-        except Lost as e:
+        except ConnectionLost as e:
             if dies:
                 self._sim.fleet.terminate(self.node.machine)
                 raise Killed from e
@@ -347,8 +350,8 @@ class Link:
         leader = self._sim.ensemble.leader_of(self._serving(address))
         if leader is None or not self._sim.ensemble.can_acknowledge(leader):
             raise UnknownFact("confirm: no answer in time")
-        if (there := self._sim.ensemble.identity(leader)) != identity:
-            raise StaleState(f"confirm: the ensemble is of {there}")
+        if (actual := self._sim.ensemble.identity(leader)) != identity:
+            raise StaleState(f"confirm: the ensemble is of {actual}")
 
     # --- Clock
 

@@ -8,13 +8,13 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from tests.lab.sim import backups, streams
-from tests.lab.sim.engine import Odds
+from tests.lab.sim.engine import FaultOdds
 from tests.lab.sim.faults import Faults
 from tests.lab.sim.simulation import Simulation
 
-BEGUN = 40.0  # longest time in seconds before the first fault, unless it happens at once
-TICK = 0.5  # seconds; half of it costs a quarter more time and finds no more
-QUIET = 420.0  # seconds of quiet until all nodes must be well
+MAX_WARM_UP_SECONDS = 40.0  # longest time in seconds before the first fault, unless it happens at once
+TICK_SECONDS = 0.5  # seconds; half of it costs a quarter more time and finds no more
+RECOVERY_TIMEOUT_SECONDS = 420.0  # seconds of quiet until all nodes must be well
 ODDS = {
     "pause": (0.0, 0.01, 0.05),
     "kill": (0.0, 0.0, 0.01),
@@ -27,17 +27,17 @@ ODDS = {
     "cut at commit": (0.0, 0.0, 0.2),
     "lost rename": (0.0, 0.0, 0.8),
 }
-MOST_FAULTS = 8
-BACKED_UP = 3  # one in so many schedules has backups, and each other of these has a stream too
-CHANGES_TLS = 4  # in one of so many schedules, the operator changes the setting zookeeper.tls at any time
-NEW_IMAGES = 7  # in one of so many schedules, the image changes again and again, so that there are canaries
-ORDERLY = 5  # in one of so many schedules, EC2 shuts instances down in order before it stops or terminates them
-GRAY = 11  # in one of so many schedules, servers get half dead, and members soon ask for their replacement
-RESTARTS = 13  # in one of so many schedules, a rolling restart begins before each fault
-FORGETFUL = 0.3  # the share of schedules in which EC2 soon forgets terminated instances
-QUICK = 0.5  # the share of schedules with quick checks; the others have more full checks, and so more races
+MAX_FAULTS = 8
+BACKUPS_ONE_IN = 3  # one in so many schedules has backups, and each other of these has a stream too
+TLS_CHANGE_ONE_IN = 4  # in one of so many schedules, the operator changes the setting zookeeper.tls at any time
+NEW_IMAGES_ONE_IN = 7  # in one of so many schedules, the image changes again and again, so that there are canaries
+GRACEFUL_SHUTDOWN_ONE_IN = 5  # in one of so many schedules, EC2 shuts instances down in order before it stops or terminates them
+GRAY_FAILURES_ONE_IN = 11  # in one of so many schedules, servers get half dead, and members soon ask for their replacement
+ROLLING_RESTARTS_ONE_IN = 13  # in one of so many schedules, a rolling restart begins before each fault
+FORGETFUL_EC2_SHARE = 0.3  # the share of schedules in which EC2 soon forgets terminated instances
+QUICK_CHECKS_SHARE = 0.5  # the share of schedules with quick checks; the others have more full checks, and so more races
 PARTS = (
-    *(f"fault {number}" for number in range(MOST_FAULTS)),
+    *(f"fault {number}" for number in range(MAX_FAULTS)),
     *ODDS,
     "restarts",
     "dropped",
@@ -85,10 +85,10 @@ class Schedule:
     def play(self) -> None:
         # These strings are part of each seed. Other strings would give other schedules.
         sim, choice = self.sim, random.Random(f"chaos {self.seed}").choice
-        sim.tick = TICK
+        sim.tick = TICK_SECONDS
         sim.scale(choice((1, 2, 3, 3, 3, 5)))
         odds = {what: choice(odds) for what, odds in ODDS.items()}
-        sim.odds = Odds(sim.random, {what: 0.0 if what in self.left_out else chance for what, chance in odds.items()})
+        sim.odds = FaultOdds(sim.random, {what: 0.0 if what in self.left_out else chance for what, chance in odds.items()})
         dropped, slow, unknown, reused = choice((0.0, 0.0, 0.02, 0.1)), choice((0.0, 2.0, 8.0)), choice((0, 12)), choice((0, 1))
         sim.ensemble.drop = 0.0 if "dropped" in self.left_out else dropped
         sim.ensemble.slow = 0.0 if "slow" in self.left_out else slow
@@ -102,35 +102,37 @@ class Schedule:
         ends = choice((0.0, 0.0, 60.0))
         if ends and "slow ends" not in self.left_out:
             sim.fleet.shuts_down = lambda: sim.random.random() * ends
-        if random.Random(f"remembers {self.seed}").random() < FORGETFUL and "forgetful EC2" not in self.left_out:
-            sim.fleet.remembers = 8.0
+        if random.Random(f"remembers {self.seed}").random() < FORGETFUL_EC2_SHARE and "forgetful EC2" not in self.left_out:
+            sim.fleet.lists_terminated_seconds = 8.0
         sim.arrived = self.faults.mixed
-        if self.seed % BACKED_UP == 0 and "backups" not in self.left_out:
-            backups.keep(sim, random.Random(f"backups {self.seed}"))
+        if self.seed % BACKUPS_ONE_IN == 0 and "backups" not in self.left_out:
+            backups.schedule_backups(sim, random.Random(f"backups {self.seed}"))
             if self.seed % 2 and "stream" not in self.left_out:
-                streams.send(sim, random.Random(f"stream {self.seed}"))
-        if self.seed % CHANGES_TLS == 0 and "tls" not in self.left_out:
+                streams.schedule_shipping(sim, random.Random(f"stream {self.seed}"))
+        if self.seed % TLS_CHANGE_ONE_IN == 0 and "tls" not in self.left_out:
             self.faults.wishes = random.Random(f"tls {self.seed}")
-        sim.fleet.new_images = self.seed % NEW_IMAGES == 1 and "new images" not in self.left_out
-        if self.seed % ORDERLY == 4 and "orderly ends" not in self.left_out:
+        sim.fleet.new_images = self.seed % NEW_IMAGES_ONE_IN == 1 and "new images" not in self.left_out
+        if self.seed % GRACEFUL_SHUTDOWN_ONE_IN == 4 and "orderly ends" not in self.left_out:
             self.faults.orderly, sim.fleet.orderly = True, sim.shut_down
-        if self.seed % GRAY == 2 and "gray" not in self.left_out:
+        if self.seed % GRAY_FAILURES_ONE_IN == 2 and "gray" not in self.left_out:
             self.faults.gray = True
             sim.settings = sim.settings._replace(ensemble=sim.settings.ensemble._replace(replace_after=15.0))
-        sim.quick_checks = random.Random(f"quick {self.seed}").random() < QUICK and "quick checks" not in self.left_out
+        sim.quick_checks = (
+            random.Random(f"quick {self.seed}").random() < QUICK_CHECKS_SHARE and "quick checks" not in self.left_out
+        )
         begun = choice(("nothing", "created", "whole", "whole"))
         if begun == "created":
-            sim.run(BEGUN, sim.created)
+            sim.run(MAX_WARM_UP_SECONDS, sim.created)
         elif begun == "whole":  # without faults until the group is whole, so that later findings come only from the faults
             held, sim.odds = sim.odds, None
-            sim.run(BEGUN, sim.settled)
+            sim.run(MAX_WARM_UP_SECONDS, sim.settled)
             sim.odds = held
         few = choice((False, True))  # only faults that take a quorum away, again and again
-        for number in range(choice((1, 2, 3, 4, 6, MOST_FAULTS))):
+        for number in range(choice((1, 2, 3, 4, 6, MAX_FAULTS))):
             # Each fault has its own random numbers, so it stays the same when another fault is left out.
             self.faults.random = random.Random(f"chaos {self.seed} {number}")
             seconds = self.faults.random.expovariate(1 / self.faults.random.choice((0.5, 4, 15)))
-            if self.seed % RESTARTS == 8 and "restarts" not in self.left_out:
+            if self.seed % ROLLING_RESTARTS_ONE_IN == 8 and "restarts" not in self.left_out:
                 self.faults.rolling_restart(random.Random(f"restart {self.seed} {number}"))
             if f"fault {number}" not in self.left_out:
                 self.faults.strike(few)
@@ -144,15 +146,15 @@ class Schedule:
         sim.islands = {}
         sim.fleet.new_images = False
         sim.fleet.desired = sim.fleet.desired or 1
-        self.faults.timely()
+        self.faults.end_ec2_lag()
         sim.arrived = self.faults.newer
         for node in sim.living():
             node.aws = node.files.mounted = True
             self.faults.newer(node)
             sim.boot(node)
-        self.heed()
+        self.follow_operator_advice()
 
-    def heed(self) -> None:
+    def follow_operator_advice(self) -> None:
         """Do what zkboot's log lines ask of an operator.
 
         Interrupt a command that takes long. Cancel, on any node, a command that no longer has an owner. Let the group grow if a
@@ -165,7 +167,7 @@ class Schedule:
             self.faults.abort(up[-1])
         if any("as soon as the group has grown to three" in node.said for node in up):
             self.sim.scale(3)
-        self.sim.after(7.0, self.heed)
+        self.sim.after(7.0, self.follow_operator_advice)
 
 
 def run(seed: int, left_out: frozenset[str] = frozenset(), loss: str = "") -> Outcome:
@@ -179,11 +181,11 @@ def run(seed: int, left_out: frozenset[str] = frozenset(), loss: str = "") -> Ou
             played.quiet()
         began = sim.now
         sim.run(1)
-        settled = sim.run(QUIET, lambda: sim.settled() or sim.halted_rightly())
-        took, halted = sim.now - began, sim.halted_rightly()
+        settled = sim.run(RECOVERY_TIMEOUT_SECONDS, lambda: sim.settled() or sim.is_halt_justified())
+        took, halted = sim.now - began, sim.is_halt_justified()
         if not settled and not sim.over:
-            said = "\n    ".join(f"{n.id} ({n.machine.lifecycle}): {n.said}" for n in sim.living())
-            sim.ledger.broken(f"not well after {QUIET:.0f} s of quiet:\n    {said}")
+            messages = "\n    ".join(f"{n.id} ({n.machine.lifecycle}): {n.said}" for n in sim.living())
+            sim.ledger.broken(f"not well after {RECOVERY_TIMEOUT_SECONDS:.0f} s of quiet:\n    {messages}")
         elif settled:
             sim.ledger.check()
         ledger = sim.ledger
@@ -201,7 +203,7 @@ def run(seed: int, left_out: frozenset[str] = frozenset(), loss: str = "") -> Ou
         sim.close()
 
 
-def shrunk(seed: int, loss: str = "") -> Iterator[tuple[frozenset[str], Outcome]]:
+def shrink_schedule(seed: int, loss: str = "") -> Iterator[tuple[frozenset[str], Outcome]]:
     """Yield smaller and smaller schedules that still show the violation, each with the parts that are left out.
 
     A part is left out for good if the violation stays without it.

@@ -5,14 +5,14 @@ from collections.abc import Callable, Mapping
 from functools import cache
 from typing import Any
 
-from tests.lab.sim import planned
+from tests.lab.sim import plan_check
 from tests.lab.sim.aws import Bucket, Fleet, Machine
 from tests.lab.sim.backups import Backups
-from tests.lab.sim.engine import Killed, Odds, Scheduler
+from tests.lab.sim.engine import FaultOdds, Killed, Scheduler
 from tests.lab.sim.ensemble import Ensemble, Process, State
 from tests.lab.sim.ledger import Ledger
 from tests.lab.sim.node import Node
-from tests.lab.sim.quick import patches
+from tests.lab.sim.speed_patches import patches
 from zkboot import model, steps
 from zkboot.errors import StaleState, ZkbootError
 from zkboot.loop import cycle, shutdown
@@ -22,7 +22,7 @@ from zkboot.policy.terms import voter_count_for_capacity
 from zkboot.record import json_format
 from zkboot.settings import loading
 
-SPEED = {
+FAST_SETTINGS = {
     "zookeeper.tick_time": "1000",
     "timing.recover_interval": "10",
     "timing.start_limit": "20",
@@ -32,17 +32,17 @@ SPEED = {
     "timing.canary": "5",
     "timing.audit_interval": "50",
 }
-REST = 6.0  # seconds between two cycles of a healthy node
-SHUTDOWN = 3.0
-AFTER_A_CHANGE = 0.3
-PAUSES = {Action.HEALTHY: REST, Action.WAIT: 0.8, Action.HALT: 1.0}
-AGAIN, LONGEST = 2.0, 5.0  # a node that repeats itself waits so many times longer each time; most seconds
-PATIENCE = 240.0  # seconds in which a group must become well again
+HEALTHY_PAUSE_SECONDS = 6.0  # seconds between two cycles of a healthy node
+SHUTDOWN_SECONDS = 3.0
+PAUSE_AFTER_CHANGE_SECONDS = 0.3
+PAUSES = {Action.HEALTHY: HEALTHY_PAUSE_SECONDS, Action.WAIT: 0.8, Action.HALT: 1.0}
+BACKOFF_FACTOR, MAX_PAUSE_SECONDS = 2.0, 5.0  # a node that repeats itself waits so many times longer each time; most seconds
+SETTLE_TIMEOUT_SECONDS = 240.0  # seconds in which a group must become well again
 STALE_SHARE = 0.95  # a server's staleness, as a share of zkboot's limit
 
 
 @cache
-def loaded(given: tuple[tuple[str, str], ...]) -> Any:
+def load_settings(given: tuple[tuple[str, str], ...]) -> Any:
     """Load the settings once for each set of values, with the values that the policy derives from them."""
     return loading.load_settings("/dev/null", dict(given))
 
@@ -56,13 +56,13 @@ class Simulation(Scheduler):
 
     def __init__(self, seed: int, max_voters: int = 5, given: Mapping[str, str] | None = None) -> None:
         super().__init__(seed)
-        patches.lay_on()
-        self.odds: Odds | None = None  # chances of events at a call
+        patches.acquire_patches()
+        self.odds: FaultOdds | None = None  # chances of events at a call
         self.quick_checks = False  # as on a real node, a healthy member seldom makes a full check
         self.tick = 0.25  # seconds between two updates of all servers and the group
         names = {"cluster": "c", "aws.bucket": "bucket", "aws.group": "group", "ensemble.max_voters": str(max_voters)}
         names["ensemble.auto_restore"] = "0"  # see `backups.allow_auto_restore`
-        self.settings: Any = loaded(tuple((names | SPEED | dict(given or {})).items()))
+        self.settings: Any = load_settings(tuple((names | FAST_SETTINGS | dict(given or {})).items()))
         self.bucket = Bucket(lambda: self.now)
         self.fleet = Fleet(lambda: self.now, self._launched, self._ended)
         self.ensemble = Ensemble(self, self.settings.max_stale_role_seconds * STALE_SHARE, self.reach)
@@ -111,7 +111,7 @@ class Simulation(Scheduler):
         if self.chance("lost rename") and node.files.forget_rename(self.now):
             node.tell("its disk has the configuration of before")
         if self.current is not node:
-            self._hand(node, node.fiber.kill)
+            self._run_as_node(node, node.fiber.kill)
 
     # --- faults
 
@@ -134,12 +134,12 @@ class Simulation(Scheduler):
 
         def begin() -> None:
             if node.up and node.boots == boots:
-                self._hand(node, node.fiber.kill)
+                self._run_as_node(node, node.fiber.kill)
                 self.ensemble.end(node.address, silent=False)
                 self.command(node, "shutdown", last)
 
         self.after(self.random.random(), begin)
-        return SHUTDOWN
+        return SHUTDOWN_SECONDS
 
     def stop_instance(self, node: Node, seconds: float) -> None:
         """Stop the instance in order. It is started again `seconds` after that."""
@@ -174,9 +174,9 @@ class Simulation(Scheduler):
 
     def _begin(self, node: Node, boots: int, due: int) -> None:
         if node.up and node.boots == boots and node.due == due and not node.fiber.busy:
-            self._hand(node, lambda: node.fiber.begin(lambda: self._turn(node, boots)))
+            self._run_as_node(node, lambda: node.fiber.begin(lambda: self._turn(node, boots)))
 
-    def _hand(self, node: Node, job: Any) -> None:
+    def _run_as_node(self, node: Node, job: Any) -> None:
         before, self.current = self.current, node
         schema, json_format.SCHEMA = json_format.SCHEMA, node.schema
         steps.hook = node.at_step
@@ -190,28 +190,28 @@ class Simulation(Scheduler):
         try:
             if self.quick_checks and node.passes_quick_check():
                 node.last_at = began
-                self.wake_again(node, boots, REST)
+                self.wake_again(node, boots, HEALTHY_PAUSE_SECONDS)
                 return
             made = cycle.run_cycle(node.world, node.settings)
-            for difference in planned.differences(node, made):
+            for difference in plan_check.deviations_from_plan(node, made):
                 self.ledger.broken(f"{node.id}: {difference}, but the plan was {node.planned and node.planned.decision}")
         except Killed:
             node.tell("zkboot is killed")
-            self.wake_again(node, boots, REST)
+            self.wake_again(node, boots, HEALTHY_PAUSE_SECONDS)
             raise
         except Exception:
             self.ledger.broken(f"{node.id}: a turn raised: {traceback.format_exc()}")
-            self.wake_again(node, boots, REST)
+            self.wake_again(node, boots, HEALTHY_PAUSE_SECONDS)
             return
         finally:
             node.calls = None
         node.last, node.last_at = made, began
-        pause = PAUSES.get(made.decision.action, AFTER_A_CHANGE)
+        pause = PAUSES.get(made.decision.action, PAUSE_AFTER_CHANGE_SECONDS)
         if made.message != node.said:
             node.said, node.pause = made.message, pause
             node.tell(f"[{made.decision.name}] {made.message}")
-        elif pause < LONGEST and not self.script:
-            pause = node.pause = min(node.pause * AGAIN, LONGEST)
+        elif pause < MAX_PAUSE_SECONDS and not self.script:
+            pause = node.pause = min(node.pause * BACKOFF_FACTOR, MAX_PAUSE_SECONDS)
         self.wake_again(node, boots, pause)
 
     def command(self, node: Node, name: str, effect: Callable[[], object]) -> None:
@@ -222,9 +222,9 @@ class Simulation(Scheduler):
         if node.fiber.busy:
             self.after(0.5, lambda: self.command(node, name, effect) if node.boots == boots else None)
             return
-        self._hand(node, lambda: node.fiber.begin(lambda: self._command(node, boots, name, effect)))
+        self._run_as_node(node, lambda: node.fiber.begin(lambda: self._command(node, boots, name, effect)))
 
-    def type_in(self, node: Node, command: str, live: bool = False, source: str = "") -> None:
+    def run_operator_command(self, node: Node, command: str, live: bool = False, source: str = "") -> None:
         """Type `reseed`, `restore SOURCE` or `create`. `live` adds --replace-live."""
         self.command(
             node,
@@ -244,12 +244,12 @@ class Simulation(Scheduler):
             raise
         finally:
             node.commanded = False
-            self.wake_again(node, boots, AFTER_A_CHANGE)
+            self.wake_again(node, boots, PAUSE_AFTER_CHANGE_SECONDS)
 
     def interrupt(self, node: Node) -> None:
         """Interrupt the running command, as an operator who no longer waits."""
         if node.commanded:
-            self._hand(node, node.fiber.kill)
+            self._run_as_node(node, node.fiber.kill)
 
     def wake_again(self, node: Node, boots: int, seconds: float) -> None:
         if node.up and node.boots == boots:
@@ -291,7 +291,7 @@ class Simulation(Scheduler):
 
     def resume(self, node: Node) -> None:
         """Continue a paused cycle."""
-        self._hand(node, node.fiber.resume)
+        self._run_as_node(node, node.fiber.resume)
 
     def land_later(self, node: Node, key: str, body: bytes, match: str | None) -> None:
         """Let a killed process's request arrive later."""
@@ -299,7 +299,7 @@ class Simulation(Scheduler):
 
         def land() -> None:
             try:
-                self._hand(node, lambda: self.bucket.put(key, body, match))
+                self._run_as_node(node, lambda: self.bucket.put(key, body, match))
                 node.tell(f"its write of {key} lands")
             except StaleState:
                 node.tell(f"its write of {key} comes too late")
@@ -329,10 +329,10 @@ class Simulation(Scheduler):
 
     def leader(self) -> Process | None:
         """Return the server that can acknowledge writes now, or None."""
-        found = [p for p in self.ensemble.running if p.state is State.LEADING and self.ensemble.can_acknowledge(p)]
-        if len(found) > 1:
-            self.ledger.broken(f"two leaders acknowledge writes: {', '.join(p.name for p in found)}")
-        return found[0] if found else None
+        leaders = [p for p in self.ensemble.running if p.state is State.LEADING and self.ensemble.can_acknowledge(p)]
+        if len(leaders) > 1:
+            self.ledger.broken(f"two leaders acknowledge writes: {', '.join(p.name for p in leaders)}")
+        return leaders[0] if leaders else None
 
     def created(self) -> bool:
         record = self.ledger.record
@@ -364,9 +364,9 @@ class Simulation(Scheduler):
         Raises Violation with the reason if this does not happen.
         """
         self.run(1.0)
-        if not self.run(PATIENCE, lambda: self.settled() or self.halted_rightly()) and not self.over:
-            said = "; ".join(f"{n.id} ({n.machine.lifecycle}): {n.said}" for n in self.living())
-            self.ledger.broken(f"not healthy after {PATIENCE:.0f} s: {said}")
+        if not self.run(SETTLE_TIMEOUT_SECONDS, lambda: self.settled() or self.is_halt_justified()) and not self.over:
+            messages = "; ".join(f"{n.id} ({n.machine.lifecycle}): {n.said}" for n in self.living())
+            self.ledger.broken(f"not healthy after {SETTLE_TIMEOUT_SECONDS:.0f} s: {messages}")
         self.ledger.check()
         if self.ledger.found:
             raise Violation("\n".join(self.ledger.found))
@@ -379,9 +379,9 @@ class Simulation(Scheduler):
             return False
         if process.gray == "stuck" or (process.gray in ("deaf", "unflushed") and process.is_voter()):
             return False
-        return node.last_at > max(node.booted, self.now - 4 * REST)
+        return node.last_at > max(node.booted, self.now - 4 * HEALTHY_PAUSE_SECONDS)
 
-    def halted_rightly(self) -> bool:
+    def is_halt_justified(self) -> bool:
         """Return whether all living nodes have halted for a good reason.
 
         No living disk may hold data that could be served. Data from before the last created generation does not count, because
@@ -413,5 +413,5 @@ class Simulation(Scheduler):
     def close(self) -> None:
         for node in self.nodes.values():
             node.up = False
-            self._hand(node, node.fiber.close)
-        patches.take_off()
+            self._run_as_node(node, node.fiber.close)
+        patches.release_patches()

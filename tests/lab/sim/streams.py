@@ -29,20 +29,20 @@ if TYPE_CHECKING:
     from tests.lab.sim.node import Node
     from tests.lab.sim.simulation import Simulation
 
-TURN = 1.0  # seconds; each time, one in SHIPS_ONE_IN members sends
-SHIPS = 3
-AWAY, SLOW = 0.1, 0.1  # the share of segments that S3 does not take, and that arrive late
-WRITE = struct.Struct(">q")
+SHIP_INTERVAL_SECONDS = 1.0  # seconds; each time, one in SHIPS_ONE_IN members sends
+SHIPS_ONE_IN = 3
+FAILED_UPLOAD_SHARE, LATE_UPLOAD_SHARE = 0.1, 0.1  # the share of segments that S3 does not take, and that arrive late
+WRITE_STRUCT = struct.Struct(">q")
 
 
 # --- transactions as records of a log
 
 
-def payload(zxid: int, what: int | ClusterIdentity | None, now: float) -> bytes:
+def pack_payload(zxid: int, what: int | ClusterIdentity | None, now: float) -> bytes:
     """Return a transaction as a server logs it. None stands for a reconfiguration, which a simulated log leaves out."""
     head = transactions.TXN_HEADER_STRUCT.pack(0, 0, zxid, int(now * 1000), transactions.SET_DATA)
     if isinstance(what, int):
-        return head + WRITE.pack(what)
+        return head + WRITE_STRUCT.pack(what)
     return head + (f"{what.cluster_id} {what.generation}".encode() if what else b"")
 
 
@@ -50,8 +50,8 @@ def transaction_of(record: data_files.LogEntry) -> Transaction | None:
     body = record.payload[transactions.TXN_HEADER_BYTES :]
     if not body:
         return None
-    if len(body) == WRITE.size:
-        return Transaction(record.zxid, WRITE.unpack(body)[0])
+    if len(body) == WRITE_STRUCT.size:
+        return Transaction(record.zxid, WRITE_STRUCT.unpack(body)[0])
     cluster_id, generation = body.decode().split()
     return Transaction(record.zxid, ClusterIdentity(cluster_id, int(generation)))
 
@@ -89,8 +89,8 @@ class Tail(committed_log.CommittedLogReader):
         now = self._node.sim.now
         for zxid, what in found:
             for left_out in range(max(before, zxid >> EPOCH_BITS << EPOCH_BITS) + 1, zxid):
-                yield payload(left_out, None, now)
-            yield payload(zxid, what, now)
+                yield pack_payload(left_out, None, now)
+            yield pack_payload(zxid, what, now)
             before = zxid
 
 
@@ -114,7 +114,7 @@ class Bucket:
         self._node, self._random, self._sim = node, random, node.sim
 
     def put(self, key: str, body: bytes) -> None:
-        if not self._node.aws or self._random.random() < AWAY:
+        if not self._node.aws or self._random.random() < FAILED_UPLOAD_SHARE:
             raise UnknownFact("s3:PutObject: timeout")
         (segment,) = segments.parse_segment_keys([(key, 0.0)], stream_prefix_for(self._sim.backups.prefix), key.split("/")[-3])
         log = self._node.files.log or []
@@ -124,7 +124,7 @@ class Bucket:
             self._sim.backups.objects.put(key, body)
             self._sim.backups.stream.landed(history, segment.after_zxid, self._sim.now)
 
-        if self._random.random() < SLOW:
+        if self._random.random() < LATE_UPLOAD_SHARE:
             self._sim.after(self._random.choice((0.5, 5.0, 30.0)), land)
             raise UnknownFact("s3:PutObject: timeout")
         land()
@@ -135,7 +135,7 @@ class Bucket:
         return iter(self._sim.backups.objects.list(prefix, after).objects.items())
 
 
-def served(node: Node) -> VoterStatus | None:
+def served_position(node: Node) -> VoterStatus | None:
     """Return what the node's server serves, or None if it does not serve or is no voter."""
     process, generation = node.process(), node.files.generation
     if process is None or generation is None or node.files.damaged or not process.is_voter():
@@ -145,22 +145,22 @@ def served(node: Node) -> VoterStatus | None:
     return VoterStatus(generation.identity, process.id, process.served, 0, 1)
 
 
-def send(sim: Simulation, random: Random) -> None:
+def schedule_shipping(sim: Simulation, random: Random) -> None:
     """Let each member send its committed transactions from time to time."""
     shippers: dict[str, tuple[int, Shipper]] = {}
 
     def turn() -> None:
         for node in sim.living():
-            if not node.up or random.randrange(SHIPS) or (found := served(node)) is None:
+            if not node.up or random.randrange(SHIPS_ONE_IN) or (found := served_position(node)) is None:
                 continue
             boots, shipper = shippers.get(node.id, (0, None))
             if shipper is None or boots != node.boots:
                 shipper = Shipper(node, random)
                 shippers[node.id] = node.boots, shipper
             shipper.ship_committed(found)
-        sim.after(TURN, turn)
+        sim.after(SHIP_INTERVAL_SECONDS, turn)
 
-    sim.after(TURN, turn)
+    sim.after(SHIP_INTERVAL_SECONDS, turn)
 
 
 def restore_before(sim: Simulation, zxid: int, cluster_id: str) -> str:
@@ -174,7 +174,7 @@ def restore_before(sim: Simulation, zxid: int, cluster_id: str) -> str:
 # --- the truth
 
 
-class Truth:
+class StreamOracle:
     """The transactions that have arrived in the bucket. They are counted independently of zkboot's search in the stream."""
 
     def __init__(self) -> None:

@@ -6,10 +6,10 @@ The scenario is played once for each point, and must end as well as without the 
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 
+from tests.lab.sim.basic_scenarios import SCENARIOS
 from tests.lab.sim.engine import Killed
 from tests.lab.sim.node import Node
 from tests.lab.sim.simulation import Simulation, Violation
-from tests.lab.sim.stories import STORIES
 
 Fault = Callable[[Simulation, Node], None]
 
@@ -41,7 +41,7 @@ def end_server(sim: Simulation, node: Node) -> None:
     sim.ensemble.end(node.address, silent=False)
 
 
-def two(fault: Fault) -> Fault:
+def on_two_nodes(fault: Fault) -> Fault:
     """Strike another node at the same moment, so that too few nodes may be left."""
 
     def strike(sim: Simulation, node: Node) -> None:
@@ -60,8 +60,8 @@ FAULTS: dict[str, Fault] = {
     "wipe": wipe,
     "wait": wait,
     "server ends": end_server,
-    "terminate two": two(terminate),
-    "wipe two": two(wipe),
+    "terminate two": on_two_nodes(terminate),
+    "wipe two": on_two_nodes(wipe),
 }
 
 
@@ -76,7 +76,7 @@ class Result:
         self.story: list[str] = []
 
 
-def play(name: str, fault: str, number: int, seed: int = 1) -> Result:
+def play_with_fault(name: str, fault: str, number: int, seed: int = 1) -> Result:
     """Play the scenario with this fault at point `number`. The result's `point` stays "" if the scenario has fewer points."""
     result = Result(name, fault, number)
     sim = Simulation(seed)
@@ -90,7 +90,7 @@ def play(name: str, fault: str, number: int, seed: int = 1) -> Result:
 
     sim.script = script
     try:
-        STORIES[name](sim)
+        SCENARIOS[name](sim)
     except Violation as e:
         result.violation = str(e)
     finally:
@@ -101,12 +101,12 @@ def play(name: str, fault: str, number: int, seed: int = 1) -> Result:
 
 def sweep(name: str, fault: str, most: int) -> Iterator[Result]:
     """Play the scenario with the fault at up to `most` points, evenly spread over the points of the scenario without a fault."""
-    points = play(name, fault, 0).points
+    points = play_with_fault(name, fault, 0).points
     for number in range(1, points + 1, -(-points // most)):
-        yield play(name, fault, number)
+        yield play_with_fault(name, fault, number)
 
 
-def ends_well(name: str, fault: str) -> None:
+def assert_recovers_at_every_point(name: str, fault: str) -> None:
     """Play the fault at the points of the scenario.
 
     Raises AssertionError with the events of the first point from which the ensemble does not recover.

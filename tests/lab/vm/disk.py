@@ -13,13 +13,13 @@ from tests.lab.errors import LabError
 from tests.lab.full import apt, base
 from tests.lab.full.architectures import Architecture
 from tests.lab.full.ec2 import Image
-from tests.lab.isolation import outside
+from tests.lab.isolation import in_host_network
 
 PARTITION = "5a4b0001-01"
 DATA_SLOT, LOG_SLOT = "1f", "1e"  # on the PCI bus, as in EC2
-TRUSTED = ("etc/ssl/certs/ca-certificates.crt", "opt/zkboot/lib/*/site-packages/botocore/cacert.pem")
+CA_BUNDLES = ("etc/ssl/certs/ca-certificates.crt", "opt/zkboot/lib/*/site-packages/botocore/cacert.pem")
 # QEMU cannot give a disk EBS's model name, nor the field with the device's name that amazon-ec2-utils reads.
-AS_EBS = f"""\
+EBS_UDEV_RULES = f"""\
 ACTION=="remove", GOTO="lab_end"
 SUBSYSTEM!="block", GOTO="lab_end"
 SUBSYSTEMS=="nvme", ENV{{ID_MODEL}}="Amazon Elastic Block Store"
@@ -39,19 +39,19 @@ system_info: {default_user: {name: admin}}
 """
 FILES = {
     "etc/fstab": f"PARTUUID={PARTITION} / ext4 rw,discard,errors=remount-ro 0 1\n",
-    "etc/udev/rules.d/61-lab.rules": AS_EBS,
+    "etc/udev/rules.d/61-lab.rules": EBS_UDEV_RULES,
     "etc/cloud/cloud.cfg.d/95_lab.cfg": CLOUD_INIT,
     "etc/ssh/sshd_config.d/lab.conf": "AuthorizedKeysFile .ssh/authorized_keys /etc/ssh/lab.pub\nUsePAM no\n",
 }
 # The packages are only unpacked, so no program of their architecture runs.
-UNPACK = """
+UNPACK_KERNEL_SCRIPT = """
 mmdebstrap --quiet --variant=extract --skip=check/qemu "$@" all debian.sources
 mkdir kernel
 cd all
 cp --archive --link --parents boot usr/lib/modules usr/lib/sysctl.d/50-default.conf ../kernel
 depmod --basedir ../kernel/usr "$(ls usr/lib/modules)"
 """
-PACK = f"""
+PACK_VOLUME_SCRIPT = f"""
 mkdir work tree
 mount -t overlay -o "lowerdir=$1,upperdir=files,workdir=work" volume tree
 systemctl --quiet --root=tree enable systemd-networkd.service
@@ -61,42 +61,42 @@ mkfs.ext4 -q -F -d tree -E offset=1048576 root.img 8191M
 """
 
 
-def with_kernel(image: Image, tell: Callable[[str], None]) -> Image:
+def with_kernel(image: Image, log: Callable[[str], None]) -> Image:
     """Return the image with one more layer, which has the kernel. The cache keeps this layer."""
-    layer = base.cache() / f"debian-13-kernel-{image.architecture.debian}"
-    with base.locked(layer):
+    layer = base.cache_dir() / f"debian-13-kernel-{image.architecture.debian}"
+    with base.FolderLock(layer):
         if not layer.exists():
-            tell(f"downloading Debian's cloud kernel to {layer}")
-            with outside():
-                _download(image.architecture, layer)
+            log(f"downloading Debian's cloud kernel to {layer}")
+            with in_host_network():
+                _download_kernel(image.architecture, layer)
     layer.touch()
     return image._replace(layers=(*image.layers, layer))
 
 
-def _download(architecture: Architecture, layer: Path) -> None:
+def _download_kernel(architecture: Architecture, layer: Path) -> None:
     with tempfile.TemporaryDirectory(dir=layer.parent) as work:
-        Path(work, "debian.sources").write_text(apt.sources(apt.mirrors(), base.RELEASE))
-        options = [f"--aptopt={line.rstrip(';')}" for line in apt.leniency()]
+        Path(work, "debian.sources").write_text(apt.render_sources(apt.host_mirrors(), base.RELEASE))
+        options = [f"--aptopt={line.rstrip(';')}" for line in apt.date_check_options()]
         options += [f"--architectures={architecture.debian}"]
         options += [f"--include=linux-image-cloud-{architecture.debian},linux-sysctl-defaults"]
-        _script(Path(work), UNPACK, *options, base.RELEASE)
+        _run_script(Path(work), UNPACK_KERNEL_SCRIPT, *options, base.RELEASE)
         shutil.move(f"{work}/kernel", layer)
 
 
-def make(image: Image, certificate: str, folder: Path) -> None:
+def make_root_volume(image: Image, certificate: str, folder: Path) -> None:
     """Write what a machine needs into the folder: root.img, vmlinuz, and root's SSH key. `certificate` is that of a CA."""
-    _script(folder, 'cp "$1"/boot/vmlinuz-* vmlinuz; ssh-keygen -q -t ed25519 -N "" -f key', str(image.layers[-1]))
+    _run_script(folder, 'cp "$1"/boot/vmlinuz-* vmlinuz; ssh-keygen -q -t ed25519 -N "" -f key', str(image.layers[-1]))
     files = FILES | {"etc/ssh/lab.pub": (folder / "key.pub").read_text()}
     for layer in image.layers:
-        lists = [file for pattern in TRUSTED for file in layer.glob(pattern)]
+        lists = [file for pattern in CA_BUNDLES for file in layer.glob(pattern)]
         files |= {str(file.relative_to(layer)): f"{file.read_text()}\n{certificate}" for file in lists}
     for name, text in files.items():
         (folder / "files" / name).parent.mkdir(parents=True, exist_ok=True)
         (folder / "files" / name).write_text(text)
-    _script(folder, PACK, ":".join(map(str, reversed(image.layers))))
+    _run_script(folder, PACK_VOLUME_SCRIPT, ":".join(map(str, reversed(image.layers))))
 
 
-def _script(folder: Path, script: str, *arguments: str) -> None:
+def _run_script(folder: Path, script: str, *arguments: str) -> None:
     """Run a script whose mounts end with it. Raises LabError."""
     command = ["unshare", "--mount", "sh", "-ec", script, "sh", *arguments]
     done = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)

@@ -15,16 +15,16 @@ from pathlib import Path
 from typing import Any, BinaryIO
 
 from tests.lab.errors import LabError
-from tests.lab.full.architectures import ARM, GRAVITON, X86, Architecture
+from tests.lab.full.architectures import ARM, GRAVITON_CPU, X86, Architecture
 from tests.lab.full.hypervisor import LOG_VOLUME, VOLUME
 from tests.lab.full.machine import FullMachine
-from tests.lab.machines import Site
+from tests.lab.machines import MachineSpec
 from tests.lab.vm import disk
-from tests.lab.vm.network import hardware_address, tap, tied
+from tests.lab.vm.network import hardware_address, start_tied_to_stdin, tap_name
 
 ROOT_VOLUME = "root.img"
 MEMORY = "2G"  # of a t3.small and a t4g.small
-PATIENCE = 1800.0  # seconds of real time for anything that a machine does
+TIMEOUT_SECONDS = 1800.0  # seconds of real time for anything that a machine does
 EMULATORS = {
     X86: ("qemu-system-x86_64", "-machine", "pc", "-cpu", "Westmere"),
     ARM: (
@@ -32,7 +32,7 @@ EMULATORS = {
         "-machine",
         "virt,gic-version=3",
         "-cpu",
-        GRAVITON,
+        GRAVITON_CPU,
         "-bios",
         "/usr/share/qemu-efi-aarch64/QEMU_EFI.fd",
     ),
@@ -45,7 +45,7 @@ KERNEL_OPTIONS = (
     "quiet norandmaps mitigations=off init_on_alloc=0 cryptomgr.notests nowatchdog no_timer_check",
     "systemd.mask=ldconfig.service systemd.mask=systemd-journal-catalog-update.service",
 )
-SSH = (
+SSH_OPTIONS = (
     "BatchMode=yes",
     "StrictHostKeyChecking=accept-new",
     "KexAlgorithms=curve25519-sha256",
@@ -57,12 +57,14 @@ SSH = (
 class VirtualMachine(FullMachine):
     """`image` is a folder that tests.lab.vm.disk has made."""
 
-    def __init__(self, site: Site, hostname: str, architecture: Architecture, image: Path, volume: str, log_volume: str) -> None:
+    def __init__(
+        self, site: MachineSpec, hostname: str, architecture: Architecture, image: Path, volume: str, log_volume: str
+    ) -> None:
         self.architecture = architecture
         self.image = image
         super().__init__(site, hostname, (), volume, log_volume)
 
-    def _build(self, site: Site) -> None:
+    def _build(self, site: MachineSpec) -> None:
         self.root.mkdir(parents=True)
         subprocess.run(["cp", "--sparse=always", self.image / ROOT_VOLUME, self.root], check=True)
         self.wipe_disk(VOLUME)
@@ -85,10 +87,10 @@ class VirtualMachine(FullMachine):
         ]
         command += ["-kernel", str(self.image / "vmlinuz"), "-append", options, "-device", "virtio-rng-pci"]
         command += ["-chardev", "file,id=console,path=console.log,append=on", "-serial", "chardev:console"]
-        command += ["-netdev", f"tap,id=vpc,ifname={tap(self.address)},script=no,downscript=no"]
+        command += ["-netdev", f"tap,id=vpc,ifname={tap_name(self.address)},script=no,downscript=no"]
         command += ["-device", f"virtio-net-pci,netdev=vpc,addr=5,romfile=,mac={hardware_address(self.address)}"]
         command += ["-qmp", f"unix:{self.instance_id},abstract=on,server=on,wait=off"]
-        return tied([*command, *self._firmware(), *self._disks()], self.root, log, self.environment)
+        return start_tied_to_stdin([*command, *self._firmware(), *self._disks()], self.root, log, self.environment)
 
     def _firmware(self) -> Iterator[str]:
         """Yield the options for what a Nitro instance's firmware says."""
@@ -111,12 +113,12 @@ class VirtualMachine(FullMachine):
         if self.on:
             with suppress(OSError, subprocess.TimeoutExpired):
                 self._monitor("system_powerdown")
-                self._init.wait(PATIENCE)
+                self._init.wait(TIMEOUT_SECONDS)
         self.power_cut()
 
     def reboot(self) -> None:
-        self.run("systemctl", "reboot", timeout=PATIENCE)
-        self._init.wait(PATIENCE)  # the emulator ends instead of a reset
+        self.run("systemctl", "reboot", timeout=TIMEOUT_SECONDS)
+        self._init.wait(TIMEOUT_SECONDS)  # the emulator ends instead of a reset
         self.power_cut()
         self.power_on()
 
@@ -128,7 +130,7 @@ class VirtualMachine(FullMachine):
     def _monitor(self, command: str, **arguments: object) -> Any:
         """Return QEMU's answer to a command of its machine protocol (QMP). Raises OSError while the machine is off."""
         with socket.socket(socket.AF_UNIX) as connection:
-            connection.settimeout(PATIENCE)
+            connection.settimeout(TIMEOUT_SECONDS)
             connection.connect(f"\0{self.instance_id}")
             for order in ({"execute": "qmp_capabilities"}, {"execute": command, "arguments": arguments, "id": command}):
                 connection.sendall(json.dumps(order).encode())
@@ -172,12 +174,12 @@ class VirtualMachine(FullMachine):
     def inside(self, *command: str) -> list[str]:
         if not self.on:
             raise LabError(f"{self} is off")
-        options = [f"-o{option}" for option in (*SSH, f'UserKnownHostsFile="{self.root}/known_hosts"')]
+        options = [f"-o{option}" for option in (*SSH_OPTIONS, f'UserKnownHostsFile="{self.root}/known_hosts"')]
         return ["ssh", "-F", os.devnull, "-i", str(self.image / "key"), *options, f"root@{self.address}", shlex.join(command)]
 
     def shell(self, script: str) -> str:
         """Run a script as root, and return its output. Raises LabError if it fails."""
-        done = self.run("bash", "-ec", script, timeout=PATIENCE)
+        done = self.run("bash", "-ec", script, timeout=TIMEOUT_SECONDS)
         if done.returncode:
             raise LabError(f"{script.strip()}\nfailed on {self} ({done.returncode}):\n{done.stdout}")
         return done.stdout.strip()
@@ -185,8 +187,8 @@ class VirtualMachine(FullMachine):
     def console(self) -> str:
         return (self.root / "console.log").read_text(errors="replace")
 
-    def last_words(self, count: int = 20) -> str:
+    def log_excerpt(self, count: int = 20) -> str:
         journal = ""
         with suppress(LabError, subprocess.TimeoutExpired):
             journal = self.run("journalctl", "--boot", "--priority=info", f"--lines={count}", timeout=60).stdout
-        return f"{super().last_words(count)}\n{journal}"
+        return f"{super().log_excerpt(count)}\n{journal}"

@@ -14,35 +14,35 @@ from typing import BinaryIO
 
 from werkzeug.serving import make_server
 
+from tests.lab.full.egress_proxy import SERVICES, serve_aws_hostnames
 from tests.lab.full.network import Bridge
-from tests.lab.full.way_out import SERVICES, by_own_names
 from tests.lab.gateway import Gateway, QuietHandler
-from tests.lab.isolation import ip
-from tests.lab.network import Running
+from tests.lab.isolation import run_ip_commands
+from tests.lab.network import RunningInit
 from tests.lab.region import REGION
 from zkboot.tls import authority
 
 ROUTER = f"{Bridge.PREFIX}.0.2"
 TIME_SERVICE = "169.254.169.123"
 NTP_EPOCH = -2_208_988_800  # the year 1900
-DAY = 86400
-TIED = 'exec 3<&0; { read -r ended <&3; kill -KILL 0; } & exec "$@"'
+DAY_SECONDS = 86400
+KILL_ON_EOF_SCRIPT = 'exec 3<&0; { read -r ended <&3; kill -KILL 0; } & exec "$@"'
 
 
 class Taps(Bridge):
     """The region's bridge with a tap device for each machine. A device is silent while no emulator has it open."""
 
     def add(self, address: str) -> None:
-        ip(f"tuntap add {tap(address)} mode tap", f"link set {tap(address)} master lab up")
+        run_ip_commands(f"tuntap add {tap_name(address)} mode tap", f"link set {tap_name(address)} master lab up")
 
-    def plug(self, init: Running, address: str) -> None:
+    def plug(self, init: RunningInit, address: str) -> None:
         """Do nothing: the emulator opens the device."""
 
     def unplug(self, init: int, address: str) -> None:
         """Do nothing: the emulator's end closes the device."""
 
 
-def tap(address: str) -> str:
+def tap_name(address: str) -> str:
     return f"tap{socket.inet_aton(address).hex()}"
 
 
@@ -50,9 +50,11 @@ def hardware_address(address: str) -> str:
     return f"02:00:{socket.inet_aton(address).hex(':')}"
 
 
-def tied(command: Sequence[str], folder: Path, log: BinaryIO, env: Mapping[str, str] | None = None) -> "subprocess.Popen[bytes]":
+def start_tied_to_stdin(
+    command: Sequence[str], folder: Path, log: BinaryIO, env: Mapping[str, str] | None = None
+) -> "subprocess.Popen[bytes]":
     """Start a program that is killed when its standard input closes: at the latest when this process ends."""
-    wrapped = ["sh", "-c", TIED, "sh", *command]
+    wrapped = ["sh", "-c", KILL_ON_EOF_SCRIPT, "sh", *command]
     return subprocess.Popen(wrapped, cwd=folder, env=env, stdin=subprocess.PIPE, stdout=log, stderr=log, start_new_session=True)
 
 
@@ -63,7 +65,7 @@ def dhcp_and_dns(leases: Path) -> Iterator[None]:
     command = ["dnsmasq", "--no-daemon", "--conf-file=/dev/null", "--interface=lab"]
     command += ["--no-resolv", "--no-hosts", "--local=/#/", f"--address=/amazonaws.com/{ROUTER}"]
     command += [f"--dhcp-range={ROUTER},static,1h", f"--dhcp-hostsdir={leases}", "--dhcp-authoritative", "--leasefile-ro"]
-    with open(leases.with_name("dnsmasq.log"), "ab") as log, tied(command, leases, log):
+    with open(leases.with_name("dnsmasq.log"), "ab") as log, start_tied_to_stdin(command, leases, log):
         yield
 
 
@@ -77,28 +79,28 @@ def time_service() -> Iterator[None]:
             now = int((time.time() - NTP_EPOCH) * (1 << 32))
             self.wfile.write(struct.pack("!BBbb8x4s4Q", 4 << 3 | 4, 1, poll, -20, b"LOCL", now, sent, now, now))
 
-    ip(f"address add {TIME_SERVICE}/32 dev lab")
-    with _serving(socketserver.UDPServer((TIME_SERVICE, 123), Handler)):
+    run_ip_commands(f"address add {TIME_SERVICE}/32 dev lab")
+    with _serve_in_background(socketserver.UDPServer((TIME_SERVICE, 123), Handler)):
         yield
 
 
 @contextmanager
-def aws(gateway: Gateway, bucket: str, folder: Path) -> Iterator[str]:
+def serve_aws_over_tls(gateway: Gateway, bucket: str, folder: Path) -> Iterator[str]:
     """Serve the region's AWS with TLS, and yield the certificate of its CA."""
     names = ["route53.amazonaws.com", *(f"{service}.{REGION}.amazonaws.com" for service in (*SERVICES, f"{bucket}.s3"))]
-    signer = authority.create_ca("clients", "lab", time.time() - DAY)
-    (folder / "aws.pem").write_text(authority.issue_certificate(signer, "aws", names, time.time() - DAY, 30).pem)
+    signer = authority.create_ca("clients", "lab", time.time() - DAY_SECONDS)
+    (folder / "aws.pem").write_text(authority.issue_certificate(signer, "aws", names, time.time() - DAY_SECONDS, 30).pem)
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     tls.load_cert_chain(folder / "aws.pem")
-    server = make_server(ROUTER, 443, by_own_names(gateway), threaded=True, request_handler=QuietHandler, ssl_context=tls)
+    server = make_server(ROUTER, 443, serve_aws_hostnames(gateway), threaded=True, request_handler=QuietHandler, ssl_context=tls)
     # A handshake that a power cut interrupts must not block the thread that accepts connections.
     server.socket.do_handshake_on_connect = False  # type: ignore[attr-defined]
-    with _serving(server):
+    with _serve_in_background(server):
         yield signer.certificate_pem
 
 
 @contextmanager
-def _serving(server: socketserver.BaseServer) -> Iterator[None]:
+def _serve_in_background(server: socketserver.BaseServer) -> Iterator[None]:
     with server:
         threading.Thread(target=server.serve_forever, daemon=True).start()
         try:

@@ -2,14 +2,14 @@
 
 from moto.ec2.models.instances import Instance
 
-from tests.lab.full.apply import STACK, Applied
+from tests.lab.full.apply import STACK_FOLDER, ExampleStack
 from tests.lab.full.architectures import ARM, X86
 from tests.lab.full.ec2 import Image
 from tests.lab.full.region import FullRegion
 from tests.lab.group import Group
-from tests.lab.machines import Site
+from tests.lab.machines import MachineSpec
 from tests.lab.vm import disk, network
-from tests.lab.vm.machine import PATIENCE, VirtualMachine
+from tests.lab.vm.machine import TIMEOUT_SECONDS, VirtualMachine
 
 CLUSTER = "vm"
 BUCKET = "zkboot-vm"
@@ -32,9 +32,9 @@ class VirtualRegion(FullRegion):
         self._leases = self.path / "leases"
         self._stack.enter_context(network.dhcp_and_dns(self._leases))
         self._stack.enter_context(network.time_service())
-        certificate = self._stack.enter_context(network.aws(self.gateway, BUCKET, self.path))
+        certificate = self._stack.enter_context(network.serve_aws_over_tls(self.gateway, BUCKET, self.path))
         self.ec2.folder.mkdir()
-        disk.make(self.image, certificate, self.ec2.folder)
+        disk.make_root_volume(self.image, certificate, self.ec2.folder)
         self._stack.callback(self._cut_power)
 
     def _cut_power(self) -> None:
@@ -42,7 +42,7 @@ class VirtualRegion(FullRegion):
         for machine in list(self.machines.values()):
             machine.power_cut()
 
-    def _hardware(self, instance: Instance, site: Site, hostname: str, data: str, log: str) -> VirtualMachine:
+    def _hardware(self, instance: Instance, site: MachineSpec, hostname: str, data: str, log: str) -> VirtualMachine:
         card = instance.nics[0].mac_address = network.hardware_address(site.address)
         (self._leases / site.address).write_text(f"{card},{site.address},{hostname}\n")
         self.network.add(site.address)
@@ -50,11 +50,11 @@ class VirtualRegion(FullRegion):
 
     def apply(self) -> Group:
         """Apply the example for one member with a data volume and a log volume. Return its group when the member is launched."""
-        (self.path / STACK).mkdir()
-        stack = Applied(self, self.path / STACK, CLUSTER, as_shipped=True)
+        (self.path / STACK_FOLDER).mkdir()
+        stack = ExampleStack(self, self.path / STACK_FOLDER, CLUSTER, as_shipped=True)
         stack.change(initial_size=1, desired_capacity=1, instance_type=INSTANCE_TYPES[self.image.architecture])
         stack.change(bucket={"name": BUCKET}, data_volume={"size": 2}, log_volume={"size": 2})
         stack.change(prometheus={"port": METRICS_PORT, "cidrs": [f"{network.ROUTER}/32"]})
         stack.apply()
-        self.wait_until(lambda: stack.launched and stack.group.living, "the group launches an instance", PATIENCE)
+        self.wait_until(lambda: stack.launched and stack.group.living, "the group launches an instance", TIMEOUT_SECONDS)
         return stack.group

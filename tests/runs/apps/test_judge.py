@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab.settings import SMALL_JVM, zookeeper_home
+from tests.lab.settings import SMALL_JVM_FLAGS, zookeeper_home
 from tests.tools.apps.application import KEPT
 from tests.tools.apps.judge import Judge
 
@@ -18,7 +18,7 @@ from tests.tools.apps.judge import Judge
 def server(folder: Path) -> Iterator[None]:
     jars, main = f"{zookeeper_home()}/lib/*", "org.apache.zookeeper.server.quorum.QuorumPeerMain"
     with subprocess.Popen(
-        ["java", *SMALL_JVM, "-Xmx64m", "-cp", jars, main, "zoo.cfg"], cwd=folder, stdout=subprocess.DEVNULL
+        ["java", *SMALL_JVM_FLAGS, "-Xmx64m", "-cp", jars, main, "zoo.cfg"], cwd=folder, stdout=subprocess.DEVNULL
     ) as jvm:
         try:
             yield

@@ -85,7 +85,7 @@ def scale_in(zk: Group) -> None:
 
 
 def refresh(zk: Group) -> None:
-    zk.new_version()
+    zk.new_launch_template_version()
     zk.refresh()
     zk.wait_until(lambda: zk.last_refresh()["Status"] == "Successful", "the refresh is over", PATIENCE)
     zk.wait_until(lambda: zk.in_service(3) and len({machine.zone for machine in zk.living}) == 3, "three zones", PATIENCE)
@@ -109,13 +109,13 @@ def test_no_library_loses_its_session_behind_the_load_balancer(tmp_path: Path) -
             built(source)
     except NotPossibleHere as error:
         pytest.skip(f"SKIPPED, NOT PROVED: a library cannot be built here: {error}")
-    if isolation.isolated():  # programs in C ask for IPv4 addresses only if the machine has one besides 127.0.0.1
-        isolation.ip("address replace 127.0.0.2/8 dev lo")
+    if isolation.is_isolated():  # programs in C ask for IPv4 addresses only if the machine has one besides 127.0.0.1
+        isolation.run_ip_commands("address replace 127.0.0.2/8 dev lo")
     with Region() as region:
         settings = as_in_the_readme(region)
         settings["timing"]["consistency"] = LINGER / FASTER
         settings["zookeeper"] |= {key: getattr(Zookeeper(), key) for key in ("sync_limit", "init_limit")}
-        region.autoscaling.unkind = True
+        region.autoscaling.refresh_ignores_zones = True
         zk = region.group(5, settings=settings)
         zk.wait_serving(5, PATIENCE)
         route53, dns = region.client("route53"), settings["dns"]

@@ -19,8 +19,8 @@ import pytest
 from moto import mock_aws
 
 from tests.lab import interrupts
-from tests.lab.full.figures import extracted
-from tests.lab.full.tags import ending
+from tests.lab.full.embedded_metrics import extract_embedded_metrics
+from tests.lab.full.tags import patch_moto_tag_removal
 from tests.lab.narrator import Narrator
 from tests.lab.region import Region as LabRegion
 from tests.lab.settings import WITH_TLS
@@ -412,7 +412,7 @@ def aws(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     for name in ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"):
         monkeypatch.setenv(name, "testing")
     monkeypatch.delenv("AWS_ENDPOINT_URL", raising=False)
-    with mock_aws(), ending():
+    with mock_aws(), patch_moto_tag_removal():
         yield
 
 
@@ -519,6 +519,6 @@ def test_figures_are_found_as_soon_as_the_journal_has_arrived(aws: None) -> None
     logs.create_log_group(logGroupName=stream["logGroupName"])
     logs.create_log_stream(**stream)
     event = json.dumps(metrics.build_emf_document(NAME, "i-1", time.time(), {"Quorum": 1, "ZxidLag": 0}, {}))
-    with extracted():
+    with extract_embedded_metrics():
         logs.put_log_events(**stream, logEvents=[{"timestamp": int(time.time() * 1000), "message": event}])
     assert assumptions.figures(here) == ("1 values of Quorum", True)

@@ -20,12 +20,12 @@ from moto.ec2.responses import EC2Response
 
 from packer.login import from_login
 from tests.lab.full import base, tags
-from tests.lab.full.check import NO_REGISTRY
+from tests.lab.full.check import FILESYSTEM_MIRROR_CONFIG
 from tests.lab.full.ec2 import Ec2, Image
 from tests.lab.iam import ACCOUNT, ADMIN_KEY, ADMIN_SECRET
-from tests.lab.programs import need
+from tests.lab.programs import require_program
 from tests.lab.region import REGION, Region
-from tests.lab.terraform import NoTerraform, copied
+from tests.lab.terraform import NoTerraform, copy_and_init_module
 from tests.tools.aws_check import before, check, credentials, leftovers, scene, stack, stories
 from tests.tools.aws_check.__main__ import DISTRIBUTIONS, main
 from tests.tools.aws_check.errors import CheckError
@@ -166,18 +166,18 @@ def test_the_builder_as_ec2_sees_it(login: None, tmp_path: Path, monkeypatch: py
         launches.append(response._get_params())
         raise EC2ClientError("UnauthorizedOperation", "no launch today")
 
-    (tmp_path / "build").write_text(f'#!/bin/sh\nexec {need("packer")} build "$@" packer\n')
+    (tmp_path / "build").write_text(f'#!/bin/sh\nexec {require_program("packer")} build "$@" packer\n')
     (tmp_path / "build").chmod(0o755)
     try:
-        copy = copied(tmp_path / "provider")
+        copy = copy_and_init_module(tmp_path / "provider")
     except NoTerraform as error:
         pytest.skip(str(error))
-    (tmp_path / "terraform.rc").write_text(NO_REGISTRY.format(copy.folder / ".terraform/providers"))
+    (tmp_path / "terraform.rc").write_text(FILESYSTEM_MIRROR_CONFIG.format(copy.folder / ".terraform/providers"))
     monkeypatch.setenv("TF_CLI_CONFIG_FILE", str(tmp_path / "terraform.rc"))
     for name, file in (("BUILD", "build"), ("CHECKS", "checks")):
         monkeypatch.setattr(stack, name, tmp_path / file)
     monkeypatch.setattr(EC2Response, "run_instances", refuse)
-    with from_login(), Region() as region, tags.ending():
+    with from_login(), Region() as region, tags.patch_moto_tag_removal():
         monkeypatch.setenv("AWS_ENDPOINT_URL", region.endpoint)
         ec2 = region.client("ec2")
         source = Ec2(tmp_path, print, {}.get).register(ec2_backends[ACCOUNT][REGION], Image(base.NAME, base.OWNER, (), {}))

@@ -31,7 +31,7 @@ def typed(monkeypatch: pytest.MonkeyPatch) -> Iterator[Shell]:
     machines: dict[str, Any] = {HERE: ThisMachine()}
     with mock_aws():
         boto3.client("ec2", region_name="eu-west-1").run_instances(ImageId="ami-01234567", MinCount=1, MaxCount=1)  # another's
-        with commands.steered(lambda name: cast("FullMachine | None", machines.get(name))):
+        with commands.patch_moto_run_command(lambda name: cast("FullMachine | None", machines.get(name))):
             yield Shell(boto3.client("ssm", region_name="eu-west-1"))
 
 

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab.full import rights
+from tests.lab.full import policy_simulator
 from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET
 from tests.lab.machines import CHECKOUT
 from tests.lab.region import REGION, Region
@@ -24,7 +24,7 @@ CHECK = [sys.executable, "-m", "tests.tools.aws_check", "--yes"]
 
 @pytest.fixture(scope="module")
 def region() -> Iterator[Region]:
-    with Region() as region, rights.told():
+    with Region() as region, policy_simulator.patch_moto_policy_simulation():
         yield region
 
 

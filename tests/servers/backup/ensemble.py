@@ -8,8 +8,8 @@ from typing import Any
 
 from kazoo.client import KazooClient
 
-from tests.lab.aws import BUCKET, CLUSTER, Node
-from tests.lab.servers import DEADLINE, IDENTITY, PASSWORD, Machine
+from tests.lab.aws import BUCKET, CLUSTER, AwsNode
+from tests.lab.servers import IDENTITY, PASSWORD, TIMEOUT_SECONDS, Machine
 from zkboot.aws import backup_locations
 from zkboot.aws.backup_bucket import S3BackupStore
 from zkboot.aws.s3_store import S3Store
@@ -27,10 +27,10 @@ from zkboot.zookeeper.data import folder_contents
 PREFIX = f"backups/{CLUSTER}/"
 
 
-class Place:
+class BackupNode:
     """A real server that belongs to a node of the region. The class combines the settings of both, and collects the log lines."""
 
-    def __init__(self, aws: Node, machine: Machine, **backup: Any) -> None:
+    def __init__(self, aws: AwsNode, machine: Machine, **backup: Any) -> None:
         self.machine = machine
         self.settings: Settings = machine.settings._replace(
             cluster=CLUSTER, aws=aws.settings.aws, backup=Backup(prefix=PREFIX, bucket=BUCKET, **backup)
@@ -99,7 +99,7 @@ class Place:
         self._admin.delete_object(Bucket=BUCKET, Key=f"control/{CLUSTER}/record.json")
 
 
-def prove(machine: Machine) -> None:
+def write_identity_znode(machine: Machine) -> None:
     """Write the identity znode, by which zkboot recognises an ensemble."""
     machine.server.write_identity_znode(machine.address, PASSWORD, IDENTITY)
 
@@ -108,7 +108,7 @@ def prove(machine: Machine) -> None:
 def client(machine: Machine, session: float = 10) -> Iterator[KazooClient]:
     """Connect a client. `session` is the session timeout in seconds."""
     zk = KazooClient(f"{machine.address}:2181", timeout=session)
-    zk.start(DEADLINE)
+    zk.start(TIMEOUT_SECONDS)
     try:
         yield zk
     finally:
@@ -116,12 +116,12 @@ def client(machine: Machine, session: float = 10) -> Iterator[KazooClient]:
         zk.close()
 
 
-def held(data_dir: Path, log_dir: Path | None = None) -> folder_contents.FolderContents:
+def read_data_dir(data_dir: Path, log_dir: Path | None = None) -> folder_contents.FolderContents:
     """Return the data that a server would load from these folders."""
     return folder_contents.DataFolderReader(str(data_dir), str(log_dir or data_dir), 2 << 20).read_contents()
 
 
-class Writer:
+class BackgroundWriter:
     """A client that writes through one server until it ends. `acknowledged` holds the names of the acknowledged znodes."""
 
     def __init__(self, machine: Machine) -> None:
@@ -135,7 +135,7 @@ class Writer:
             while not self._ended.is_set():
                 self.acknowledged.append(zk.create("/w-", b"x" * 500, sequence=True).lstrip("/"))
 
-    def __enter__(self) -> "Writer":
+    def __enter__(self) -> "BackgroundWriter":
         self._thread.start()
         return self
 

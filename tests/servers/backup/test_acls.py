@@ -10,11 +10,11 @@ import pytest
 from kazoo.client import KazooClient
 from kazoo.security import ACL, make_acl, make_digest_acl
 
-from tests.lab.aws import Node
-from tests.lab.servers import IDENTITY, PASSWORD, Machine, machines
+from tests.lab.aws import AwsNode
+from tests.lab.servers import IDENTITY, PASSWORD, Machine, open_machines
 from tests.lab.zk_data import write_snapshot
-from tests.servers.backup.ensemble import Place, client, prove
-from tests.servers.backup.other import FLOOR, NAME, NEXT, Other
+from tests.servers.backup.ensemble import BackupNode, client, write_identity_znode
+from tests.servers.backup.restore_target import EPOCH_FLOOR, NEXT_IDENTITY, RESTORE_NAME, RestoreTarget
 from zkboot.backup.manifest import Manifest
 from zkboot.errors import ZkbootError
 from zkboot.migrate.backup_import import import_as_backup
@@ -45,10 +45,10 @@ class Files(NamedTuple):
 @pytest.fixture(scope="module")
 def files(tmp_path_factory: pytest.TempPathFactory) -> Files:
     root = tmp_path_factory.mktemp("acls")
-    with machines(root, 1, extra={"preAllocSize": 64}) as (machine,):
+    with open_machines(root, 1, extra={"preAllocSize": 64}) as (machine,):
         folder = machine.data / "version-2"
         machine.create()
-        prove(machine)
+        write_identity_znode(machine)
         with client(machine) as zk:
             began = max(zk.create(path, include_data=True)[1].czxid for path in ACLS)
             for path, acl in ACLS.items():
@@ -102,10 +102,10 @@ def without_newest_lists(path: Path, count: int) -> bytes:
 
 
 @pytest.fixture
-def place(aws: Node, tmp_path: Path) -> Iterator[Place]:
-    with machines(tmp_path / "node", 1) as (machine,):
+def place(aws: AwsNode, tmp_path: Path) -> Iterator[BackupNode]:
+    with open_machines(tmp_path / "node", 1) as (machine,):
         machine.disk.build_joiner(IDENTITY, 1, Configuration(0, (machine.line(),)))
-        found = Place(aws, machine)
+        found = BackupNode(aws, machine)
         found.remove_all()
         yield found
         found.remove_all()
@@ -139,18 +139,18 @@ def expect_right_acls(machine: Machine) -> None:
         assert read_acls(zk, list(left)) == left
 
 
-def run_drill(place: Place, manifest: Manifest) -> None:
+def run_drill(place: BackupNode, manifest: Manifest) -> None:
     drill.run_drill(place.buckets.primary, place.settings, manifest, "a test", place.said.append)
 
 
 @pytest.mark.parametrize("ruined_since", [False, True], ids=["an only snapshot", "a later one is ruined"])
-def test_a_start_keeps_every_acl(place: Place, files: Files, ruined_since: bool) -> None:
+def test_a_start_keeps_every_acl(place: BackupNode, files: Files, ruined_since: bool) -> None:
     copy_to(place.machine, files.fuzzy, *[files.ruined] * ruined_since)
     place.machine.start()
     expect_right_acls(place.machine)
 
 
-def test_a_backup_of_an_only_snapshot_is_drilled_exported_and_restored(place: Place, files: Files, tmp_path: Path) -> None:
+def test_a_backup_of_an_only_snapshot_is_drilled_exported_and_restored(place: BackupNode, files: Files, tmp_path: Path) -> None:
     copy_to(place.machine, files.fuzzy)
     place.typed()
     manifest = place.newest()
@@ -165,11 +165,13 @@ def test_a_backup_of_an_only_snapshot_is_drilled_exported_and_restored(place: Pl
         f"{tmp_path}/export/version-2"
     )
 
-    seed = Other(place, tmp_path / "seed")
+    seed = RestoreTarget(place, tmp_path / "seed")
     seed.unpack(manifest)
-    seed.disk.move_back_from_quarantine(NAME)
-    seed.disk.build_seed_from_own_data(NEXT, 1, Configuration((FLOOR + 1) << 32, (seed.machine.line(),)), FLOOR)
-    assert "ended 1 session" in seed.disk.expire_sessions_and_skip_sequences(FLOOR)
+    seed.disk.move_back_from_quarantine(RESTORE_NAME)
+    seed.disk.build_seed_from_own_data(
+        NEXT_IDENTITY, 1, Configuration((EPOCH_FLOOR + 1) << 32, (seed.machine.line(),)), EPOCH_FLOOR
+    )
+    assert "ended 1 session" in seed.disk.expire_sessions_and_skip_sequences(EPOCH_FLOOR)
     seed.disk.mark_commit_point_passed()
     seed.machine.start()
     try:
@@ -178,7 +180,7 @@ def test_a_backup_of_an_only_snapshot_is_drilled_exported_and_restored(place: Pl
         seed.machine.kill()
 
 
-def test_a_drill_fails_if_a_restore_would(place: Place, files: Files, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_drill_fails_if_a_restore_would(place: BackupNode, files: Files, monkeypatch: pytest.MonkeyPatch) -> None:
     """Without the added lists, the server exits at the log that skips sequence numbers. Without that log, it has wrong ACLs."""
     copy_to(place.machine, files.fuzzy)
     place.typed()
@@ -190,7 +192,7 @@ def test_a_drill_fails_if_a_restore_would(place: Place, files: Files, monkeypatc
         run_drill(place, place.newest())
 
 
-def test_ruined_znodes_are_found_and_repaired_as_the_manual_says(place: Place, files: Files) -> None:
+def test_ruined_znodes_are_found_and_repaired_as_the_manual_says(place: BackupNode, files: Files) -> None:
     copy_to(place.machine, files.ruined)
     place.typed()
     with pytest.raises(ZkbootError, match=f"can be restored, but {len(files.ruined_paths)} znodes have lost their ACLs"):
@@ -212,7 +214,7 @@ def test_ruined_znodes_are_found_and_repaired_as_the_manual_says(place: Place, f
 
 
 @pytest.mark.parametrize("ruined", [False, True], ids=["the logs have the ACLs", "ruined before"])
-def test_an_import_loses_no_acl_and_names_those_that_were_lost(place: Place, files: Files, ruined: bool) -> None:
+def test_an_import_loses_no_acl_and_names_those_that_were_lost(place: BackupNode, files: Files, ruined: bool) -> None:
     asked = ImportRequest(str(files.ruined if ruined else files.fuzzy))
     manifest = import_as_backup(place.world, place.buckets.primary, place.settings, asked, place.said.append)
     assert place.listed().require_backup(manifest.name).verified_at

@@ -9,10 +9,10 @@ from typing import Any
 
 import pytest
 
-from tests.lab.aws import Node, node
+from tests.lab.aws import AwsNode, open_aws_node
 from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET
-from tests.lab.servers import Machine, machines
-from tests.servers.backup.ensemble import PREFIX, Place, client, prove
+from tests.lab.servers import Machine, open_machines
+from tests.servers.backup.ensemble import PREFIX, BackupNode, client, write_identity_znode
 from zkboot import steps
 from zkboot.aws import credentials
 from zkboot.aws.backup_bucket import S3BackupStore
@@ -27,8 +27,8 @@ KEY = "alias/copies"
 
 
 @pytest.fixture(scope="module")
-def aws() -> Iterator[Node]:
-    with node() as found:
+def aws() -> Iterator[AwsNode]:
+    with open_aws_node() as found:
         there = {"LocationConstraint": "us-west-2"}
         found.region.client("s3", "us-west-2").create_bucket(Bucket=SECOND, CreateBucketConfiguration=there)
         yield found
@@ -36,9 +36,9 @@ def aws() -> Iterator[Node]:
 
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
-    with machines(tmp_path_factory.mktemp("one"), 1) as (machine,):
+    with open_machines(tmp_path_factory.mktemp("one"), 1) as (machine,):
         machine.create()
-        prove(machine)
+        write_identity_znode(machine)
         yield machine
 
 
@@ -52,9 +52,9 @@ def vault(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 @pytest.fixture
-def place(aws: Node, server: Machine, vault: Path) -> Iterator[Place]:
+def place(aws: AwsNode, server: Machine, vault: Path) -> Iterator[BackupNode]:
     more = {"copy_bucket": SECOND, "copy_region": "us-west-2", "copy_profile": "vault", "sse": "aws:kms", "copy_kms_key": KEY}
-    found = Place(aws, server, **more)
+    found = BackupNode(aws, server, **more)
     found.remove_all()
     for key in copied(found):
         found._admin.delete_object(Bucket=SECOND, Key=PREFIX + key)
@@ -64,12 +64,12 @@ def place(aws: Node, server: Machine, vault: Path) -> Iterator[Place]:
     steps.hook = lambda when, name: None
 
 
-def copied(place: Place) -> set[str]:
+def copied(place: BackupNode) -> set[str]:
     listed = place._admin.list_objects_v2(Bucket=SECOND, Prefix=PREFIX).get("Contents", ())
     return {entry["Key"].removeprefix(PREFIX) for entry in listed}
 
 
-def remembered(place: Place) -> str | None:
+def remembered(place: BackupNode) -> str | None:
     known = age_file.read_newest_backup(place.settings.node.state_dir)
     return known.name if known else None
 
@@ -78,7 +78,7 @@ def whole(name: str) -> set[str]:
     return {name + TARBALL_SUFFIX, name + MANIFEST_SUFFIX, name + VERIFIED_SUFFIX}
 
 
-def test_each_backup_is_copied_and_read_back_there(place: Place, server: Machine) -> None:
+def test_each_backup_is_copied_and_read_back_there(place: BackupNode, server: Machine) -> None:
     place.typed()
     name = place.newest().name
     assert copied(place) == whole(name)
@@ -94,7 +94,7 @@ def test_each_backup_is_copied_and_read_back_there(place: Place, server: Machine
 
 
 def test_a_second_bucket_that_denies_costs_the_backup_nothing_and_gets_it_later(
-    place: Place, server: Machine, vault: Path
+    place: BackupNode, server: Machine, vault: Path
 ) -> None:
     age_file.delete_age_file(
         place.settings.node.state_dir
@@ -124,7 +124,7 @@ def test_a_second_bucket_that_denies_costs_the_backup_nothing_and_gets_it_later(
 
 @pytest.mark.parametrize("call", ["list", "upload"])
 def test_no_backup_waits_for_a_second_bucket_that_hangs(
-    aws: Node, place: Place, server: Machine, call: str, monkeypatch: pytest.MonkeyPatch
+    aws: AwsNode, place: BackupNode, server: Machine, call: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The timer starts no second run, so the one that hangs makes the next backup too."""
     hangs, answers, real = threading.Event(), threading.Event(), getattr(place.second, call)
@@ -153,7 +153,7 @@ def test_no_backup_waits_for_a_second_bucket_that_hangs(
     assert any(key.endswith(VERIFIED_SUFFIX) for key in copied(place)), place.said
 
 
-def test_an_idle_cluster_is_copied_again_before_the_lock_runs_out(place: Place, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_idle_cluster_is_copied_again_before_the_lock_runs_out(place: BackupNode, monkeypatch: pytest.MonkeyPatch) -> None:
     """terraform/copy locks for at least 7 days, and a backup is due each day."""
     assert schedule.OBJECT_LOCK_RENEWAL_SECONDS + place.settings.backup.interval < 7 * 86_400
     place.typed()
@@ -175,7 +175,7 @@ def test_an_idle_cluster_is_copied_again_before_the_lock_runs_out(place: Place, 
         pytest.param("after:write manifest of copy", marks=pytest.mark.long),
     ],
 )
-def test_interrupted_while_copying(place: Place, server: Machine, at: str) -> None:
+def test_interrupted_while_copying(place: BackupNode, server: Machine, at: str) -> None:
     when, step = at.split(":")
     uploads: list[str] = []
 
@@ -197,7 +197,7 @@ def test_interrupted_while_copying(place: Place, server: Machine, at: str) -> No
 
 
 @pytest.mark.long
-def test_a_new_bucket_begins_with_the_newest_and_misses_none_from_then_on(place: Place, server: Machine) -> None:
+def test_a_new_bucket_begins_with_the_newest_and_misses_none_from_then_on(place: BackupNode, server: Machine) -> None:
     second, place.second = place.second, None
     names = []
     for round_ in range(4):
@@ -214,7 +214,7 @@ def test_a_new_bucket_begins_with_the_newest_and_misses_none_from_then_on(place:
     assert {key for key in copied(place) if key.endswith(MANIFEST_SUFFIX)} == {name + MANIFEST_SUFFIX for name in names[1:]}
 
 
-def test_retention_holds_there_too(place: Place, server: Machine) -> None:
+def test_retention_holds_there_too(place: BackupNode, server: Machine) -> None:
     place.typed()
     name = place.newest().name
     old = backup_name_at(place.listed().entries[0].started_at - 90 * 86_400)
@@ -230,7 +230,7 @@ def test_retention_holds_there_too(place: Place, server: Machine) -> None:
     assert copied(place) == whole(name) and {entry.name for entry in place.listed().entries} == {name}, place.said
 
 
-def test_an_archive_that_is_damaged_meanwhile_is_not_copied(place: Place, server: Machine) -> None:
+def test_an_archive_that_is_damaged_meanwhile_is_not_copied(place: BackupNode, server: Machine) -> None:
     second, place.second = place.second, None
     place.typed()
     name = place.newest().name
@@ -248,7 +248,7 @@ def test_an_archive_that_is_damaged_meanwhile_is_not_copied(place: Place, server
     assert copied(place) == whole(place.newest().name), "a damaged one does not hold up those after it"
 
 
-def test_another_regions_copies_under_the_prefix_neither_stand_for_ones_own_nor_are_disturbed(place: Place) -> None:
+def test_another_regions_copies_under_the_prefix_neither_stand_for_ones_own_nor_are_disturbed(place: BackupNode) -> None:
     """The other region's cluster has the same name. It made a later backup, has copied it, and is uploading the next one."""
     second, place.second = place.second, None
     place.typed()
@@ -273,7 +273,7 @@ def test_another_regions_copies_under_the_prefix_neither_stand_for_ones_own_nor_
     sending.abort()
 
 
-def test_another_regions_copy_of_the_same_second_is_not_called_damaged(place: Place) -> None:
+def test_another_regions_copy_of_the_same_second_is_not_called_damaged(place: BackupNode) -> None:
     second, place.second = place.second, None
     place.typed()
     own = place.newest()
@@ -286,7 +286,7 @@ def test_another_regions_copy_of_the_same_second_is_not_called_damaged(place: Pl
     assert place.said[-1] == f"{own.name} is not copied: {SECOND} has another region's backup with the same name"
 
 
-def test_copies_that_cannot_be_listed_are_said(place: Place) -> None:
+def test_copies_that_cannot_be_listed_are_said(place: BackupNode) -> None:
     place.second = S3BackupStore.for_copy_bucket(
         place.settings._replace(backup=place.settings.backup._replace(copy_profile="none"))
     )

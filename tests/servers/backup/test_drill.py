@@ -11,10 +11,10 @@ import pytest
 from kazoo.client import KazooClient
 from kazoo.security import make_digest_acl
 
-from tests.lab.aws import Node
-from tests.lab.servers import Machine, machines, wait_for
-from tests.lab.settings import SMALL_JVM
-from tests.servers.backup.ensemble import Place, Writer, client, prove
+from tests.lab.aws import AwsNode
+from tests.lab.servers import Machine, open_machines, wait_for
+from tests.lab.settings import SMALL_JVM_FLAGS
+from tests.servers.backup.ensemble import BackgroundWriter, BackupNode, client, write_identity_znode
 from zkboot import steps
 from zkboot.backup import age_file, file_selection, tarball
 from zkboot.backup import manifest as manifests
@@ -32,15 +32,15 @@ TTL = "-Dzookeeper.extendedTypesEnabled=true"
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
     """A server whose tree can hold every kind of znode."""
-    with machines(tmp_path_factory.mktemp("one"), 1, snap_count=500, jvm_flags=(*SMALL_JVM, TTL)) as (machine,):
+    with open_machines(tmp_path_factory.mktemp("one"), 1, snap_count=500, jvm_flags=(*SMALL_JVM_FLAGS, TTL)) as (machine,):
         machine.create()
-        prove(machine)
+        write_identity_znode(machine)
         yield machine
 
 
 @pytest.fixture
-def place(aws: Node, server: Machine) -> Iterator[Place]:
-    found = Place(aws, server)
+def place(aws: AwsNode, server: Machine) -> Iterator[BackupNode]:
+    found = BackupNode(aws, server)
     found.remove_all()
     yield found
     found.remove_all()
@@ -48,7 +48,7 @@ def place(aws: Node, server: Machine) -> Iterator[Place]:
     steps.hook = lambda when, name: None
 
 
-def drilled(place: Place, manifest: Manifest | None = None) -> Manifest:
+def drilled(place: BackupNode, manifest: Manifest | None = None) -> Manifest:
     found = manifest or place.newest()
     drill.run_drill(
         BackupRepository.from_settings(place.store, place.settings), place.settings, found, "a test", place.said.append
@@ -79,7 +79,7 @@ def fill(zk: KazooClient) -> None:
 
 
 @pytest.mark.slow
-def test_every_kind_of_znode_is_counted_and_its_digest_is_the_ensembles(place: Place, server: Machine) -> None:
+def test_every_kind_of_znode_is_counted_and_its_digest_is_the_ensembles(place: BackupNode, server: Machine) -> None:
     with client(server) as zk:
         fill(zk)
         home = server.settings.node.zookeeper_home
@@ -92,7 +92,7 @@ def test_every_kind_of_znode_is_counted_and_its_digest_is_the_ensembles(place: P
                 f"{server.address}:2181",
                 *line.split(),
             )
-            done = subprocess.run(["java", *SMALL_JVM, *main], check=True, capture_output=True, text=True)
+            done = subprocess.run(["java", *SMALL_JVM_FLAGS, *main], check=True, capture_output=True, text=True)
             assert "Created" in done.stderr + done.stdout or "setquota" in line, done
         place.typed()  # the backup then holds a session and an ephemeral node
     manifest = drilled(place)
@@ -104,9 +104,9 @@ def test_every_kind_of_znode_is_counted_and_its_digest_is_the_ensembles(place: P
 
 
 @pytest.mark.long
-def test_while_it_is_written_to(place: Place, server: Machine) -> None:
+def test_while_it_is_written_to(place: BackupNode, server: Machine) -> None:
     """The snapshots already contain some of the transactions in the logs."""
-    with Writer(server) as writer, client(server) as zk:
+    with BackgroundWriter(server) as writer, client(server) as zk:
         for number in range(3):
             sofar = len(writer.acknowledged)
             wait_for("some more writes", lambda sofar=sofar: len(writer.acknowledged) > sofar + 600)
@@ -117,11 +117,11 @@ def test_while_it_is_written_to(place: Place, server: Machine) -> None:
 
 
 @pytest.mark.long
-def test_a_backup_of_another_locale(aws: Node, tmp_path: Path) -> None:
-    with machines(tmp_path, 1, jvm_flags=(*SMALL_JVM, "-Dfile.encoding=US-ASCII")) as (old,):
+def test_a_backup_of_another_locale(aws: AwsNode, tmp_path: Path) -> None:
+    with open_machines(tmp_path, 1, jvm_flags=(*SMALL_JVM_FLAGS, "-Dfile.encoding=US-ASCII")) as (old,):
         old.create()
-        prove(old)
-        place = Place(aws, old)
+        write_identity_znode(old)
+        place = BackupNode(aws, old)
         with client(old) as zk:
             zk.create("/müller")
         place.typed()
@@ -129,7 +129,7 @@ def test_a_backup_of_another_locale(aws: Node, tmp_path: Path) -> None:
         place.remove_all()
 
 
-def rebuilt(place: Place, folder: Path, largest: int) -> Manifest:
+def rebuilt(place: BackupNode, folder: Path, largest: int) -> Manifest:
     """Make a backup of the files in this folder. Its manifest and all checksums are right."""
     old = place.newest()
     name = manifests.backup_name_at(manifests.start_time_from_name(old.name) + 1)
@@ -142,13 +142,13 @@ def rebuilt(place: Place, folder: Path, largest: int) -> Manifest:
     return made
 
 
-def unpacked(place: Place, folder: Path) -> Path:
+def unpacked(place: BackupNode, folder: Path) -> Path:
     folder.mkdir()
     subprocess.run(["tar", "xzf", "-"], input=place.get(place.newest().name + TARBALL_SUFFIX), cwd=folder, check=True)
     return folder / "version-2"
 
 
-def told_in_a_log(zk: KazooClient, place: Place, folder: Path) -> Path | None:
+def told_in_a_log(zk: KazooClient, place: BackupNode, folder: Path) -> Path | None:
     """Return the newest log of a new backup, if it holds the change.
 
     If the server took a snapshot at that moment, the change is in the snapshot, and the result is None.
@@ -170,7 +170,7 @@ def change(log: Path, found: bytes, other: bytes) -> None:
 
 
 def test_a_digest_mismatch_in_a_whole_backup_raises_the_alarm_and_leaves_the_backup_valid(
-    place: Place, server: Machine, tmp_path: Path
+    place: BackupNode, server: Machine, tmp_path: Path
 ) -> None:
     with client(server) as zk:
         zk.create("/told")
@@ -186,7 +186,7 @@ def test_a_digest_mismatch_in_a_whole_backup_raises_the_alarm_and_leaves_the_bac
     assert "does not match the digests" in drill.read_last_failure(place.settings, found.drill_passed_at)
 
 
-def test_a_znode_fewer_is_found(place: Place, server: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_znode_fewer_is_found(place: BackupNode, server: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
     """The server loses one znode while it loads the files."""
     with client(server) as zk:
         zk.create("/one-more-")
@@ -202,7 +202,7 @@ def test_a_znode_fewer_is_found(place: Place, server: Machine, monkeypatch: pyte
     assert schedule.seconds_drill_overdue(place.listed(), 3600) < 0, "no older one is drilled in its place"
 
 
-def test_memory_and_disk_that_are_short_refuse_it(place: Place, server: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_memory_and_disk_that_are_short_refuse_it(place: BackupNode, server: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
     with client(server) as zk:
         zk.create("/room-", sequence=True)
     place.typed()
@@ -217,7 +217,7 @@ def test_memory_and_disk_that_are_short_refuse_it(place: Place, server: Machine,
     assert entry and not entry.damaged_at and not entry.drill_passed_at
 
 
-def test_a_server_that_does_not_start_is_told_and_marks_nothing(place: Place, server: Machine) -> None:
+def test_a_server_that_does_not_start_is_told_and_marks_nothing(place: BackupNode, server: Machine) -> None:
     with client(server) as zk:
         zk.create("/start-", sequence=True)
     place.typed()

@@ -14,10 +14,10 @@ from typing import Any
 import pytest
 
 from tests.lab import faults, processes
-from tests.lab.aws import CLUSTER, Node, node, node_of
-from tests.lab.servers import IDENTITY, Machine, machines, wait_for
-from tests.lab.settings import SMALL_JVM
-from tests.servers.backup.ensemble import PREFIX, Place, Writer, client, held, prove
+from tests.lab.aws import CLUSTER, AwsNode, make_aws_node, open_aws_node
+from tests.lab.servers import IDENTITY, Machine, open_machines, wait_for
+from tests.lab.settings import SMALL_JVM_FLAGS
+from tests.servers.backup.ensemble import PREFIX, BackgroundWriter, BackupNode, client, read_data_dir, write_identity_znode
 from zkboot import steps
 from zkboot.backup import age_file
 from zkboot.backup import manifest as manifests
@@ -37,25 +37,25 @@ from zkboot.zookeeper.server import NodeServer
 
 
 @pytest.fixture(scope="module")
-def aws() -> Iterator[Node]:
-    with node(2) as found:
+def aws() -> Iterator[AwsNode]:
+    with open_aws_node(2) as found:
         yield found
 
 
 @pytest.fixture(scope="module")
 def ensemble(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Machine]]:
     """Two voters that take a snapshot after few transactions."""
-    with machines(tmp_path_factory.mktemp("two"), 2, snap_count=300) as (first, second):
+    with open_machines(tmp_path_factory.mktemp("two"), 2, snap_count=300) as (first, second):
         first.create()
-        prove(first)
+        write_identity_znode(first)
         second.join(first)
         yield [first, second]
 
 
 @pytest.fixture
-def place(aws: Node, ensemble: list[Machine]) -> Iterator[Place]:
+def place(aws: AwsNode, ensemble: list[Machine]) -> Iterator[BackupNode]:
     """The follower's node, with an empty bucket."""
-    found = Place(aws, ensemble[1])
+    found = BackupNode(aws, ensemble[1])
     found.remove_all()
     yield found
     found.remove_all()
@@ -81,8 +81,8 @@ def unpack(archive: bytes, folder: Path) -> None:
 
 
 @pytest.mark.slow
-def test_every_write_acknowledged_before_it_is_in_it(place: Place, ensemble: list[Machine], tmp_path: Path) -> None:
-    with Writer(ensemble[0]) as writer:
+def test_every_write_acknowledged_before_it_is_in_it(place: BackupNode, ensemble: list[Machine], tmp_path: Path) -> None:
+    with BackgroundWriter(ensemble[0]) as writer:
         wait_for("some snapshots", lambda: len(writer.acknowledged) > 1000)
         before = list(writer.acknowledged)
         place.typed()
@@ -91,9 +91,9 @@ def test_every_write_acknowledged_before_it_is_in_it(place: Place, ensemble: lis
     assert manifest.had_quorum and manifest.zookeeper == "3.9.7" and not place.unfinished()
 
     unpack(place.get(f"{manifest.name}.tar.gz"), tmp_path / "1/zookeeper/data")
-    found = held(tmp_path / "1/zookeeper/data")
+    found = read_data_dir(tmp_path / "1/zookeeper/data")
     assert (found.zxid, found.damage) == (manifest.last, "")
-    with machines(tmp_path, 1) as [scratch]:
+    with open_machines(tmp_path, 1) as [scratch]:
         identity = ClusterIdentity(manifest.cluster_id, manifest.generation)
         scratch.disk.build_seed_from_own_data(identity, 1, Configuration(0, (scratch.line(),)), manifest.epoch + 1)
         scratch.start()
@@ -104,7 +104,7 @@ def test_every_write_acknowledged_before_it_is_in_it(place: Place, ensemble: lis
 
 
 @pytest.mark.slow
-def test_the_server_purges_in_the_middle(place: Place, ensemble: list[Machine], hook: None) -> None:
+def test_the_server_purges_in_the_middle(place: BackupNode, ensemble: list[Machine], hook: None) -> None:
     """ZooKeeper purges the files that the backup has just found."""
     follower = ensemble[1]
     write(ensemble[0], 1500)
@@ -121,7 +121,7 @@ def test_the_server_purges_in_the_middle(place: Place, ensemble: list[Machine], 
             wait_for("three newer snapshots", lambda: write(ensemble[0], 300) or len(snapshots() - found) >= 3)
             home = follower.settings.node.zookeeper_home
             main = ("-cp", f"{home}/lib/*", "org.apache.zookeeper.server.PurgeTxnLog", str(follower.data), str(follower.data))
-            subprocess.run(["java", *SMALL_JVM, *main, "-n", "3"], check=True, capture_output=True)
+            subprocess.run(["java", *SMALL_JVM_FLAGS, *main, "-n", "3"], check=True, capture_output=True)
             purged.update(before - {path.name for path in folder.iterdir()})
 
     steps.hook = purge
@@ -132,25 +132,25 @@ def test_the_server_purges_in_the_middle(place: Place, ensemble: list[Machine], 
 
 
 @pytest.mark.slow
-def test_the_server_truncates_in_the_middle(aws: Node, tmp_path: Path, hook: None) -> None:
+def test_the_server_truncates_in_the_middle(aws: AwsNode, tmp_path: Path, hook: None) -> None:
     """A leader that is alone logs a transaction that the others never see.
 
     The others go on without it. Their leader truncates this log while the backup copies it.
     """
     # No session may end meanwhile. With such a write in their own epoch, the others would send a snapshot instead.
-    with machines(tmp_path, 3, max_session_timeout=900_000) as three:
+    with open_machines(tmp_path, 3, max_session_timeout=900_000) as three:
         one, *others = three
         one.create()
-        prove(one)
+        write_identity_znode(one)
         for other in others:
             other.join(one)
         write(one)
         with client(one, 900) as zk:
-            wait_for("the others to have it all", lambda: len({held(machine.data).zxid for machine in three}) == 1)
-            common = held(one.data).zxid
+            wait_for("the others to have it all", lambda: len({read_data_dir(machine.data).zxid for machine in three}) == 1)
+            common = read_data_dir(one.data).zxid
             processes.freeze([int((other.root / "run/zookeeper.pid").read_text().split()[0]) for other in others])
             zk.create_async("/never-seen", b"x" * 1000)
-            wait_for("the leader to have logged it", lambda: held(one.data).zxid > common)
+            wait_for("the leader to have logged it", lambda: read_data_dir(one.data).zxid > common)
             for machine in three:
                 machine.kill()
 
@@ -161,7 +161,7 @@ def test_the_server_truncates_in_the_middle(aws: Node, tmp_path: Path, hook: Non
             one.start()
             one.wait_for(Mode.FOLLOWER)
             write(others[0], 1)
-            wait_for("it to have that too", lambda: held(one.data).zxid >> 32 > common >> 32)
+            wait_for("it to have that too", lambda: read_data_dir(one.data).zxid >> 32 > common >> 32)
 
         once = iter([go_on])
 
@@ -169,7 +169,7 @@ def test_the_server_truncates_in_the_middle(aws: Node, tmp_path: Path, hook: Non
             if (when, name) == ("before", "begin upload"):
                 next(once, lambda: None)()
 
-        place = Place(aws, one)
+        place = BackupNode(aws, one)
         place.remove_all()
         steps.hook = meanwhile
         place.typed()
@@ -182,27 +182,27 @@ def test_the_server_truncates_in_the_middle(aws: Node, tmp_path: Path, hook: Non
         place.remove_all()
 
 
-def test_split_folders(aws: Node, tmp_path: Path) -> None:
-    with machines(tmp_path, 1) as [alone]:
+def test_split_folders(aws: AwsNode, tmp_path: Path) -> None:
+    with open_machines(tmp_path, 1) as [alone]:
         node_settings = alone.settings.node._replace(data_log_dir=f"{tmp_path}/1/log/txn")
         alone.settings = alone.settings._replace(node=node_settings)
         alone.disk, alone.server = NodeDisk(alone.settings), NodeServer(alone.settings)
         alone.create()
-        prove(alone)
+        write_identity_znode(alone)
         write(alone)
-        place = Place(aws, alone)
+        place = BackupNode(aws, alone)
         place.remove_all()
         place.typed()
         alone.kill()
         manifest = place.newest()
         assert {Path(file.path).name.partition(".")[0] for file in manifest.files} == {"snapshot", "log"}
         unpack(place.get(f"{manifest.name}.tar.gz"), tmp_path / "unpacked")
-        at_its_end = held(alone.data, Path(node_settings.data_log_dir))
-        assert held(tmp_path / "unpacked").zxid == manifest.last == at_its_end.zxid
+        at_its_end = read_data_dir(alone.data, Path(node_settings.data_log_dir))
+        assert read_data_dir(tmp_path / "unpacked").zxid == manifest.last == at_its_end.zxid
         place.remove_all()
 
 
-def test_what_is_wrong_in_the_bucket_is_named(place: Place, ensemble: list[Machine]) -> None:
+def test_what_is_wrong_in_the_bucket_is_named(place: BackupNode, ensemble: list[Machine]) -> None:
     write(ensemble[0])
     place.typed()
     manifest = place.newest()
@@ -236,7 +236,7 @@ def test_what_is_wrong_in_the_bucket_is_named(place: Place, ensemble: list[Machi
 
 
 @pytest.mark.parametrize("call", ["s3:ListBucket", "s3:PutObject", "s3:GetObject"])
-def test_a_bucket_that_denies(aws: Node, place: Place, ensemble: list[Machine], call: str) -> None:
+def test_a_bucket_that_denies(aws: AwsNode, place: BackupNode, ensemble: list[Machine], call: str) -> None:
     write(ensemble[0])
     with aws.fault(faults.deny, call), pytest.raises(UnknownFact, match=f"the instance role needs the permission {call}"):
         place.typed()
@@ -244,7 +244,7 @@ def test_a_bucket_that_denies(aws: Node, place: Place, ensemble: list[Machine], 
 
 
 def test_an_upload_that_fails_and_cannot_be_aborted_is_aborted_by_the_next(
-    aws: Node, place: Place, ensemble: list[Machine], hook: None
+    aws: AwsNode, place: BackupNode, ensemble: list[Machine], hook: None
 ) -> None:
     """An upload of another cluster under the same prefix is not aborted."""
     write(ensemble[0])
@@ -267,7 +267,7 @@ def test_an_upload_that_fails_and_cannot_be_aborted_is_aborted_by_the_next(
     assert "aborted the unfinished upload of an interrupted backup" in place.said
 
 
-def test_a_signal_in_the_middle_leaves_nothing(place: Place, ensemble: list[Machine], hook: None) -> None:
+def test_a_signal_in_the_middle_leaves_nothing(place: BackupNode, ensemble: list[Machine], hook: None) -> None:
     write(ensemble[0])
 
     def end(when: str, name: str) -> None:
@@ -283,9 +283,9 @@ def test_a_signal_in_the_middle_leaves_nothing(place: Place, ensemble: list[Mach
     assert place.newest().last
 
 
-def test_two_nodes_at_once(aws: Node, place: Place, ensemble: list[Machine], hook: None) -> None:
+def test_two_nodes_at_once(aws: AwsNode, place: BackupNode, ensemble: list[Machine], hook: None) -> None:
     write(ensemble[0])
-    other = Place(node_of(aws.region, aws.group, aws.group.living[1], {}), ensemble[0])
+    other = BackupNode(make_aws_node(aws.region, aws.group, aws.group.living[1], {}), ensemble[0])
     refused: list[str] = []
 
     def meanwhile(when: str, name: str) -> None:
@@ -300,9 +300,11 @@ def test_two_nodes_at_once(aws: Node, place: Place, ensemble: list[Machine], hoo
     assert len(place.listed().entries) == 1
 
 
-def test_a_holder_that_was_silent_too_long_commits_nothing(aws: Node, place: Place, ensemble: list[Machine], hook: None) -> None:
+def test_a_holder_that_was_silent_too_long_commits_nothing(
+    aws: AwsNode, place: BackupNode, ensemble: list[Machine], hook: None
+) -> None:
     write(ensemble[0])
-    other = Place(node_of(aws.region, aws.group, aws.group.living[1], {}), ensemble[0])
+    other = BackupNode(make_aws_node(aws.region, aws.group, aws.group.living[1], {}), ensemble[0])
     taken: list[bool] = []
 
     def take_over(when: str, name: str) -> None:
@@ -319,7 +321,7 @@ def test_a_holder_that_was_silent_too_long_commits_nothing(aws: Node, place: Pla
     assert "aborted the unfinished upload of an interrupted backup" in other.said
 
 
-def test_nothing_written_since(place: Place, ensemble: list[Machine]) -> None:
+def test_nothing_written_since(place: BackupNode, ensemble: list[Machine]) -> None:
     write(ensemble[0])
     place.typed()
     name = place.newest().name
@@ -335,7 +337,7 @@ def test_nothing_written_since(place: Place, ensemble: list[Machine]) -> None:
     assert len(place.listed().entries) == 2
 
 
-def test_what_was_written_while_a_backup_was_read_back_does_not_count_as_held(place: Place, ensemble: list[Machine]) -> None:
+def test_what_was_written_while_a_backup_was_read_back_does_not_count_as_held(place: BackupNode, ensemble: list[Machine]) -> None:
     write(ensemble[0])
     place.typed()
     name = place.newest().name
@@ -346,9 +348,11 @@ def test_what_was_written_while_a_backup_was_read_back_does_not_count_as_held(pl
     assert entry.verified_at and not entry.confirmed_current_at
 
 
-def test_others_make_the_first_backup_where_the_first_in_order_cannot(place: Place, ensemble: list[Machine], aws: Node) -> None:
+def test_others_make_the_first_backup_where_the_first_in_order_cannot(
+    place: BackupNode, ensemble: list[Machine], aws: AwsNode
+) -> None:
     write(ensemble[0])
-    leaders = Place(node_of(aws.region, aws.group, aws.group.living[1], {}), ensemble[0])
+    leaders = BackupNode(make_aws_node(aws.region, aws.group, aws.group.living[1], {}), ensemble[0])
     leaders.scheduled()
     assert leaders.said[-1].startswith("this node makes no backup now: it is server 2's turn")
     known = age_file.read_newest_backup(leaders.settings.node.state_dir)
@@ -361,9 +365,9 @@ def test_others_make_the_first_backup_where_the_first_in_order_cannot(place: Pla
     assert leaders.said[-1].startswith("verified ")
 
 
-def test_the_timer_makes_one_when_it_is_due_and_this_node_is_to(place: Place, ensemble: list[Machine], aws: Node) -> None:
+def test_the_timer_makes_one_when_it_is_due_and_this_node_is_to(place: BackupNode, ensemble: list[Machine], aws: AwsNode) -> None:
     write(ensemble[0])
-    leaders = Place(node_of(aws.region, aws.group, aws.group.living[1], {}), ensemble[0])
+    leaders = BackupNode(make_aws_node(aws.region, aws.group, aws.group.living[1], {}), ensemble[0])
     leaders.scheduled()
     assert leaders.said[-1].startswith("this node makes no backup now: it is server 2's turn; this node takes over in")
     place.scheduled()
@@ -394,14 +398,14 @@ def test_the_timer_makes_one_when_it_is_due_and_this_node_is_to(place: Place, en
     assert place.said[-1].startswith(f"verified {long_ago} to its last record")
     newest = place.listed().newest_undamaged
     assert newest is not None and newest.name == long_ago and newest.verified_at
-    off = Place(aws, ensemble[1], interval=0)
+    off = BackupNode(aws, ensemble[1], interval=0)
     off.scheduled()
     assert off.said[0] == "no backup: backup.interval is 0, which switches scheduled backups off"
     assert off.said[1].startswith("WARNING: the stream grows")
 
 
 def test_what_was_set_aside_goes_once_a_newer_backup_is_verified(
-    place: Place, ensemble: list[Machine], monkeypatch: pytest.MonkeyPatch
+    place: BackupNode, ensemble: list[Machine], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     node, name = place.settings.node, "1-20261122T104700Z"
     archives = Quarantine(node.data_dir, node.data_log_dir, node.conf_dir)
@@ -420,7 +424,7 @@ def test_what_was_set_aside_goes_once_a_newer_backup_is_verified(
     assert told in place.said and not [*(ensemble[1].data.parent / "archive").iterdir()]
 
 
-def test_the_first_backup_of_a_generation_is_due_at_once(place: Place, ensemble: list[Machine]) -> None:
+def test_the_first_backup_of_a_generation_is_due_at_once(place: BackupNode, ensemble: list[Machine]) -> None:
     write(ensemble[0])
     place.scheduled()
     older = place.newest()
@@ -432,7 +436,7 @@ def test_the_first_backup_of_a_generation_is_due_at_once(place: Place, ensemble:
     assert place.said[-1] == "no backup is due: the next one in 24 h"
 
 
-def test_what_another_cluster_keeps_under_the_prefix_is_no_backup_of_this_one(place: Place, ensemble: list[Machine]) -> None:
+def test_what_another_cluster_keeps_under_the_prefix_is_no_backup_of_this_one(place: BackupNode, ensemble: list[Machine]) -> None:
     """The cluster's name may have been used before, or two clusters may share a prefix.
 
     Each cluster still needs its own backups.
@@ -455,7 +459,7 @@ def test_what_another_cluster_keeps_under_the_prefix_is_no_backup_of_this_one(pl
 
 
 def test_the_time_that_it_took_begins_with_its_name(
-    place: Place, ensemble: list[Machine], monkeypatch: pytest.MonkeyPatch
+    place: BackupNode, ensemble: list[Machine], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """A write from the time of the survey may be in the backup, so the backup was not complete before the survey."""
     passed = [0.0]
@@ -472,16 +476,16 @@ def test_the_time_that_it_took_begins_with_its_name(
     assert place.newest().seconds >= 1000
 
 
-def test_an_epoch_that_comes_meanwhile_does_not_rank_the_copy_higher(aws: Node, hook: None, tmp_path: Path) -> None:
+def test_an_epoch_that_comes_meanwhile_does_not_rank_the_copy_higher(aws: AwsNode, hook: None, tmp_path: Path) -> None:
     """The backup holds no write of the new epoch.
 
     The backup's epoch is used to find the newest data, so it must not be the new one.
     """
-    with machines(tmp_path, 1) as [alone]:
+    with open_machines(tmp_path, 1) as [alone]:
         alone.create()
-        prove(alone)
+        write_identity_znode(alone)
         alone.kill()
-        place, epoch = Place(aws, alone), alone.data / "version-2/currentEpoch"
+        place, epoch = BackupNode(aws, alone), alone.data / "version-2/currentEpoch"
         before = int(epoch.read_text())
 
         def elect(when: str, name: str) -> None:
@@ -495,13 +499,13 @@ def test_an_epoch_that_comes_meanwhile_does_not_rank_the_copy_higher(aws: Node, 
         place.remove_all()
 
 
-def of_copy(aws: Node, machine: Machine, folder: Path) -> Place:
+def of_copy(aws: AwsNode, machine: Machine, folder: Path) -> BackupNode:
     """Copy the machine's present data, and return a place that uses the copy. The copy does not change later."""
     for place, name in ((machine.data, "data"), (machine.conf, "conf")):
         shutil.copytree(place, folder / name)
     zoo_cfg = folder / "conf/zoo.cfg"
     zoo_cfg.write_text(zoo_cfg.read_text().replace(str(machine.data), f"{folder}/data"))
-    found = Place(aws, machine)
+    found = BackupNode(aws, machine)
     folders = {"data_dir": f"{folder}/data", "data_log_dir": "", "conf_dir": f"{folder}/conf", "state_dir": f"{folder}/state"}
     node_settings = machine.settings.node._replace(**folders)
     found.settings = found.settings._replace(node=node_settings)
@@ -509,18 +513,18 @@ def of_copy(aws: Node, machine: Machine, folder: Path) -> Place:
 
 
 @pytest.mark.slow
-def test_without_a_quorum_a_person_still_gets_one(aws: Node, tmp_path: Path) -> None:
+def test_without_a_quorum_a_person_still_gets_one(aws: AwsNode, tmp_path: Path) -> None:
     """A backup without a quorum may lack newer writes of other nodes, so it never counts as a backup with a quorum.
 
     It is not made if another backup is newer, because it would be listed before the newer one. If a group goes to zero, two nodes
     may each believe that they are the last.
     """
     # The servers rarely take a snapshot here. A snapshot at the start of an epoch would hide that nothing was written.
-    with machines(tmp_path, 2) as (leader, follower):
+    with open_machines(tmp_path, 2) as (leader, follower):
         leader.create()
-        prove(leader)
+        write_identity_znode(leader)
         follower.join(leader)
-        place = Place(aws, follower)
+        place = BackupNode(aws, follower)
         place.remove_all()
         write(leader)
         behind = of_copy(aws, follower, tmp_path / "copy")
@@ -591,7 +595,7 @@ def test_without_a_quorum_a_person_still_gets_one(aws: Node, tmp_path: Path) -> 
         assert known and newest and known.name == newest.name == name and newest.age < 3600
 
 
-def aged(place: Place, seconds: float) -> str:
+def aged(place: BackupNode, seconds: float) -> str:
     """Make the newest backup older by `seconds`, and return its new name."""
     newest = place.newest().name
     name = backup_name_at(manifests.start_time_from_name(newest) - seconds)
@@ -601,7 +605,7 @@ def aged(place: Place, seconds: float) -> str:
     return name
 
 
-def as_another(place: Place, name: str, **changed: Any) -> None:
+def as_another(place: BackupNode, name: str, **changed: Any) -> None:
     """Copy the newest backup under another name, with changes in its manifest."""
     own = place.newest()
     for ending in (".tar.gz", ".verified.json"):
@@ -609,7 +613,7 @@ def as_another(place: Place, name: str, **changed: Any) -> None:
     place.put(name + ".manifest.json", manifests.serialize_manifest(own._replace(name=name, **changed)))
 
 
-def expect_as_of(place: Place, of_a_quorum: str, name: str) -> None:
+def expect_as_of(place: BackupNode, of_a_quorum: str, name: str) -> None:
     """Check that the age of the restored backup, and the figure, come from the last backup with a quorum."""
     newest, known = (
         place.world.backups.find_newest_restorable("c0ffee"),
@@ -620,13 +624,13 @@ def expect_as_of(place: Place, of_a_quorum: str, name: str) -> None:
 
 
 @pytest.mark.slow
-def test_the_last_of_a_group_is_a_quorum_by_itself(aws: Node, tmp_path: Path) -> None:
+def test_the_last_of_a_group_is_a_quorum_by_itself(aws: AwsNode, tmp_path: Path) -> None:
     """The last member's server is already stopped. If the member had others beside it, these may have newer data."""
-    with machines(tmp_path, 2) as (last, other):
+    with open_machines(tmp_path, 2) as (last, other):
         last.create()
-        prove(last)
+        write_identity_znode(last)
         write(last)
-        place = Place(aws, last)
+        place = BackupNode(aws, last)
         place.remove_all()
         with recorded(place):
             last.kill()
@@ -651,7 +655,7 @@ def test_the_last_of_a_group_is_a_quorum_by_itself(aws: Node, tmp_path: Path) ->
 
 
 @contextlib.contextmanager
-def recorded(place: Place) -> Iterator[None]:
+def recorded(place: BackupNode) -> Iterator[None]:
     """Keep the cluster's record during the block."""
     record = ClusterRecord(
         1, "0" * 16, "c0ffee", ClusterScope("1", "r", "v", "g"), 1, GenerationState.CREATED, "i-1", True, (1,), 0, {}

@@ -11,11 +11,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab.aws import BUCKET, Node
-from tests.lab.servers import PASSWORD, Machine, machines
-from tests.lab.stream import node_backups
-from tests.servers.backup.ensemble import PREFIX, Place, client, held, prove
-from tests.servers.backup.other import FLOOR, NAME, NEXT, Other
+from tests.lab.aws import BUCKET, AwsNode
+from tests.lab.servers import PASSWORD, Machine, open_machines
+from tests.lab.stream import make_node_backups
+from tests.servers.backup.ensemble import PREFIX, BackupNode, client, read_data_dir, write_identity_znode
+from tests.servers.backup.restore_target import EPOCH_FLOOR, NEXT_IDENTITY, RESTORE_NAME, RestoreTarget
 from zkboot.backup import manifest as manifests
 from zkboot.backup import progress
 from zkboot.backup.manifest import DAMAGED_SUFFIX, MANIFEST_SUFFIX, TARBALL_SUFFIX, VERIFIED_SUFFIX
@@ -28,15 +28,15 @@ ZNODES = 40
 
 
 @pytest.fixture(scope="module")
-def place(aws: Node, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Place]:
+def place(aws: AwsNode, tmp_path_factory: pytest.TempPathFactory) -> Iterator[BackupNode]:
     """A server with some megabytes of data that do not compress, and a backup of it."""
-    with machines(tmp_path_factory.mktemp("one"), 1) as (machine,):
+    with open_machines(tmp_path_factory.mktemp("one"), 1) as (machine,):
         machine.create()
-        prove(machine)
+        write_identity_znode(machine)
         with client(machine) as zk:
             for number in range(ZNODES):
                 zk.create(f"/n{number}", random.Random(number).randbytes(50_000))
-        found = Place(aws, machine)
+        found = BackupNode(aws, machine)
         found.remove_all()
         found.typed()
         yield found
@@ -44,17 +44,17 @@ def place(aws: Node, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Place
 
 
 @pytest.fixture
-def other(place: Place, tmp_path: Path) -> Other:
-    return Other(place, tmp_path)
+def other(place: BackupNode, tmp_path: Path) -> RestoreTarget:
+    return RestoreTarget(place, tmp_path)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("logs", [False, True], ids=["one-folder", "logs-apart"])
-def test_a_server_goes_on_from_it_and_above_all_that_was_seen(place: Place, tmp_path: Path, logs: bool) -> None:
-    other, manifest = Other(place, tmp_path, logs=logs), place.newest()
+def test_a_server_goes_on_from_it_and_above_all_that_was_seen(place: BackupNode, tmp_path: Path, logs: bool) -> None:
+    other, manifest = RestoreTarget(place, tmp_path, logs=logs), place.newest()
     other.unpack(manifest)
     disk = other.disk.inspect()
-    assert disk.state is DiskState.EMPTY and [archive.name for archive in disk.archives] == [NAME]
+    assert disk.state is DiskState.EMPTY and [archive.name for archive in disk.archives] == [RESTORE_NAME]
     started, ended_with = other.said
     assert started.startswith(f"restoring {manifest.name}: an archive of ")
     assert (
@@ -62,27 +62,29 @@ def test_a_server_goes_on_from_it_and_above_all_that_was_seen(place: Place, tmp_
         in ended_with
     )
     assert ended_with.endswith("/s)")
-    other.disk.move_back_from_quarantine(NAME)
+    other.disk.move_back_from_quarantine(RESTORE_NAME)
     between = other.disk.inspect()
-    assert (between.state, between.identity, between.seeded, between.fenced) == (DiskState.DATA, NEXT, True, False)
-    alone = Configuration((FLOOR + 1) << 32, (other.machine.line(),))
-    other.disk.build_seed_from_own_data(NEXT, 1, alone, FLOOR)
-    assert held(Path(other.settings.node.data_dir), Path(other.settings.node.data_log_dir)).zxid == manifest.last
+    assert (between.state, between.identity, between.seeded, between.fenced) == (DiskState.DATA, NEXT_IDENTITY, True, False)
+    alone = Configuration((EPOCH_FLOOR + 1) << 32, (other.machine.line(),))
+    other.disk.build_seed_from_own_data(NEXT_IDENTITY, 1, alone, EPOCH_FLOOR)
+    assert read_data_dir(Path(other.settings.node.data_dir), Path(other.settings.node.data_log_dir)).zxid == manifest.last
     other.disk.mark_commit_point_passed()
     with ended(other.machine):
         other.machine.start()
         other.machine.wait_for(Mode.LEADER)
         with client(other.machine) as zk:
             assert all(zk.get(f"/n{number}")[0] == random.Random(number).randbytes(50_000) for number in range(ZNODES))
-            assert zk.create("/after", b"").startswith("/after") and zk.exists("/after").czxid >> 32 > FLOOR
+            assert zk.create("/after", b"").startswith("/after") and zk.exists("/after").czxid >> 32 > EPOCH_FLOOR
         expect_taken_over(other.machine)
 
 
-def test_a_person_sees_how_far_it_is_and_a_log_does_not(place: Place, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_person_sees_how_far_it_is_and_a_log_does_not(
+    place: BackupNode, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     terminal, manifest = io.StringIO(), place.newest()
     monkeypatch.setattr(progress, "output_terminal", terminal)
     monkeypatch.setattr(progress, "REDRAW_INTERVAL_SECONDS", 0.0)
-    seen = Other(place, tmp_path)
+    seen = RestoreTarget(place, tmp_path)
     seen.unpack(manifest)
     drawn = terminal.getvalue()
     assert f"restoring {manifest.name} [#" in drawn and "100%" in drawn and drawn.endswith(progress.CLEAR_LINE)
@@ -108,7 +110,7 @@ def ended(machine: Machine) -> Iterator[None]:
             machine.kill()
 
 
-def test_the_newest_is_the_last_verified_of_this_cluster(place: Place, other: Other) -> None:
+def test_the_newest_is_the_last_verified_of_this_cluster(place: BackupNode, other: RestoreTarget) -> None:
     """The newest backup is chosen among the good ones of this cluster.
 
     Damaged backups (known before or found now), unreadable ones, ones without an archive, and ones of another cluster are
@@ -144,18 +146,18 @@ def test_the_newest_is_the_last_verified_of_this_cluster(place: Place, other: Ot
     )
 
 
-def test_what_lies_under_the_prefix_of_the_settings_is_a_trace(place: Place, tmp_path: Path) -> None:
+def test_what_lies_under_the_prefix_of_the_settings_is_a_trace(place: BackupNode, tmp_path: Path) -> None:
     """The prefix in the settings may be anywhere. If there are backups but no record, the cluster's record was lost."""
     elsewhere = place.settings._replace(backup=place.settings.backup._replace(prefix=f"{PREFIX}elsewhere-"))
-    backups = node_backups(place.store, elsewhere)
+    backups = make_node_backups(place.store, elsewhere)
     assert backups.describe_existing_backups() == ""
     place.put("elsewhere-20300101T000000Z.manifest.json", b"{}")
     assert backups.describe_existing_backups() == f"backup data under s3://{BUCKET}/{PREFIX}elsewhere-"
     place.remove("elsewhere-20300101T000000Z.manifest.json")
 
 
-def test_what_a_kill_left_is_begun_anew(place: Place, other: Other) -> None:
-    left = other.machine.root / "zookeeper/archive" / NAME / "data/version-2"
+def test_what_a_kill_left_is_begun_anew(place: BackupNode, other: RestoreTarget) -> None:
+    left = other.machine.root / "zookeeper/archive" / RESTORE_NAME / "data/version-2"
     left.mkdir(parents=True)
     (left / "snapshot.0").write_bytes(b"half")
     (left / "log.ffff").write_bytes(b"half")
@@ -164,7 +166,9 @@ def test_what_a_kill_left_is_begun_anew(place: Place, other: Other) -> None:
 
 
 @pytest.mark.parametrize("share", [0.0, 0.2, 0.5, 0.9, 1.0])
-def test_a_corrupted_byte_anywhere_is_found_and_the_disk_is_as_it_was(place: Place, other: Other, share: float) -> None:
+def test_a_corrupted_byte_anywhere_is_found_and_the_disk_is_as_it_was(
+    place: BackupNode, other: RestoreTarget, share: float
+) -> None:
     manifest = place.newest()
     body = place.get(manifest.name + TARBALL_SUFFIX)
     at = min(int(share * len(body)), len(body) - 1)
@@ -189,7 +193,7 @@ def test_a_corrupted_byte_anywhere_is_found_and_the_disk_is_as_it_was(place: Pla
     ids=["a-name-that-leaves-the-folder", "a-file-too-many", "another-size", "another-end"],
 )
 def test_a_manifest_that_says_otherwise(
-    place: Place, other: Other, change: Callable[[dict[str, object]], object], match: str
+    place: BackupNode, other: RestoreTarget, change: Callable[[dict[str, object]], object], match: str
 ) -> None:
     manifest, before = place.newest(), other.hold()
     fields = json.loads(place.get(manifest.name + MANIFEST_SUFFIX))
@@ -203,7 +207,7 @@ def test_a_manifest_that_says_otherwise(
 
 
 @contextmanager
-def swapped(place: Place, name: str, body: bytes) -> Iterator[None]:
+def swapped(place: BackupNode, name: str, body: bytes) -> Iterator[None]:
     """Replace an object during the block."""
     was = place.get(name)
     place.put(name, body)
@@ -214,7 +218,7 @@ def swapped(place: Place, name: str, body: bytes) -> Iterator[None]:
 
 
 @pytest.fixture
-def small(place: Place, tmp_path: Path) -> Iterator[Other]:
+def small(place: BackupNode, tmp_path: Path) -> Iterator[RestoreTarget]:
     """A machine whose volume is smaller than the backup."""
     volume = tmp_path / "1/zookeeper"
     volume.mkdir(parents=True)
@@ -222,14 +226,14 @@ def small(place: Place, tmp_path: Path) -> Iterator[Other]:
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     if done.returncode:
         pytest.skip(f"SKIPPED, NOT PROVED: a volume of its own size needs root and mount(8): {done.stderr.strip()}")
-    yield Other(place, tmp_path)
+    yield RestoreTarget(place, tmp_path)
     subprocess.run(["umount", "--lazy", str(volume)], check=True)
 
 
 def test_a_backup_of_servers_with_larger_records_is_whole_and_names_the_setting_that_it_needs(
-    place: Place, tmp_path: Path
+    place: BackupNode, tmp_path: Path
 ) -> None:
-    made, other = place.newest(), Other(place, tmp_path)
+    made, other = place.newest(), RestoreTarget(place, tmp_path)
     place.put(made.name + MANIFEST_SUFFIX, manifests.serialize_manifest(made._replace(largest=256 << 20)))
     try:
         with pytest.raises(IncompatibleSettings, match=r"Set zookeeper\.jute_maxbuffer = 134217728 or more"):
@@ -239,7 +243,7 @@ def test_a_backup_of_servers_with_larger_records_is_whole_and_names_the_setting_
     assert not place.keys() & {made.name + DAMAGED_SUFFIX}
 
 
-def test_too_little_room_is_told_before_anything_is_written(place: Place, small: Other) -> None:
+def test_too_little_room_is_told_before_anything_is_written(place: BackupNode, small: RestoreTarget) -> None:
     before = small.hold()
     with pytest.raises(NotEnoughDiskSpace, match=r"it needs 1[23]\d\.\d MiB in .*/zookeeper, where \d+\.\d KiB are free"):
         require_disk_space(place.newest(), small.settings)
@@ -249,7 +253,7 @@ def test_too_little_room_is_told_before_anything_is_written(place: Place, small:
 
 
 def test_a_disk_that_fills_up_in_the_middle_keeps_what_it_held(
-    place: Place, small: Other, monkeypatch: pytest.MonkeyPatch
+    place: BackupNode, small: RestoreTarget, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     before = small.hold()
     monkeypatch.setattr(seed_files, "require_disk_space", lambda *_: None)  # as if there had been enough room a moment ago

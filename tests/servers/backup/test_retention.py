@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 from tests.lab import faults
-from tests.lab.aws import BUCKET, CLUSTER, Node
+from tests.lab.aws import BUCKET, CLUSTER, AwsNode
 from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET
-from tests.lab.stream import repository
+from tests.lab.stream import make_repository
 from zkboot.aws import backup_bucket as aws_backups
 from zkboot.aws.backup_bucket import S3BackupStore
 from zkboot.backup import catalogue
@@ -39,7 +39,7 @@ def member_of_cluster_c(monkeypatch: pytest.MonkeyPatch) -> None:
 class Shelf:
     """Backups of chosen ages in the bucket. Retention runs on them as on a node."""
 
-    def __init__(self, aws: Node, **rules: Any) -> None:
+    def __init__(self, aws: AwsNode, **rules: Any) -> None:
         self.settings = aws.settings._replace(backup=Backup(prefix=PREFIX, bucket=BUCKET, **rules))
         self.store = S3BackupStore(self.settings)
         self.admin = aws.region.client("s3")
@@ -94,7 +94,7 @@ class Shelf:
         )
 
 
-def test_what_no_rule_keeps_is_deleted_with_all_that_is_of_it(aws: Node) -> None:
+def test_what_no_rule_keeps_is_deleted_with_all_that_is_of_it(aws: AwsNode) -> None:
     shelf = Shelf(aws, keep_count=2, keep_days=7)
     old = [shelf.add(days, VERIFIED_SUFFIX, DRILLED_SUFFIX) for days in (60, 50, 40)]
     young = [shelf.add(days, VERIFIED_SUFFIX, DRILLED_SUFFIX) for days in (6, 5, 4)]
@@ -118,7 +118,7 @@ def test_what_no_rule_keeps_is_deleted_with_all_that_is_of_it(aws: Node) -> None
     assert shelf.said[-1] == "nothing to delete: the retention rules keep every backup"
 
 
-def test_the_newest_verified_one_outlives_every_rule_and_those_after_it_too(aws: Node) -> None:
+def test_the_newest_verified_one_outlives_every_rule_and_those_after_it_too(aws: AwsNode) -> None:
     shelf = Shelf(aws, keep_count=0, keep_days=1)
     oldest, newest = shelf.add(400, VERIFIED_SUFFIX), shelf.add(300, VERIFIED_SUFFIX)
     unread = shelf.add(200)
@@ -134,7 +134,7 @@ def test_the_newest_verified_one_outlives_every_rule_and_those_after_it_too(aws:
         (GenerationState.RESTORING, "old", False),
     ],
 )
-def test_what_a_restore_needs_is_kept_until_it_is_done(aws: Node, state: GenerationState, source: str, asked: bool) -> None:
+def test_what_a_restore_needs_is_kept_until_it_is_done(aws: AwsNode, state: GenerationState, source: str, asked: bool) -> None:
     """An operator typed `restore --before` to undo a mistake of a week ago, some minutes before the backup was a week old."""
     shelf = Shelf(aws, keep_count=1, keep_days=7)
     old = shelf.add(7.001, VERIFIED_SUFFIX)
@@ -157,7 +157,7 @@ def test_what_a_restore_needs_is_kept_until_it_is_done(aws: Node, state: Generat
         shelf.admin.delete_object(Bucket=BUCKET, Key=records.record_key(CLUSTER))
 
 
-def test_nothing_is_deleted_while_a_manifest_cannot_be_read(aws: Node) -> None:
+def test_nothing_is_deleted_while_a_manifest_cannot_be_read(aws: AwsNode) -> None:
     shelf = Shelf(aws, keep_count=1, keep_days=0)
     for days, body in ((3, b""), (2, b"{}"), (1, b"")):
         shelf.add(days, VERIFIED_SUFFIX, body=body)
@@ -170,7 +170,7 @@ def test_nothing_is_deleted_while_a_manifest_cannot_be_read(aws: Node) -> None:
 
 
 @pytest.mark.parametrize("call", ["s3:ListBucket", "s3:GetObject"])
-def test_nothing_is_deleted_while_the_bucket_does_not_tell(aws: Node, call: str) -> None:
+def test_nothing_is_deleted_while_the_bucket_does_not_tell(aws: AwsNode, call: str) -> None:
     shelf = Shelf(aws, keep_count=1, keep_days=0)
     for days in (3, 2, 1):
         shelf.add(days, VERIFIED_SUFFIX)
@@ -180,7 +180,7 @@ def test_nothing_is_deleted_while_the_bucket_does_not_tell(aws: Node, call: str)
     assert shelf.keys() == before
 
 
-def test_a_denied_delete_is_said(aws: Node) -> None:
+def test_a_denied_delete_is_said(aws: AwsNode) -> None:
     shelf = Shelf(aws, keep_count=1, keep_days=0)
     for days in (3, 2, 1):
         shelf.add(days, VERIFIED_SUFFIX)
@@ -201,7 +201,7 @@ def test_a_denied_delete_is_said(aws: Node) -> None:
     assert len(shelf.names()) == 1, "and what is left of a day ago will be deleted as well"
 
 
-def test_what_was_left_by_a_killed_copy_is_deleted_a_day_later(aws: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_what_was_left_by_a_killed_copy_is_deleted_a_day_later(aws: AwsNode, monkeypatch: pytest.MonkeyPatch) -> None:
     shelf = Shelf(aws)
     whole = shelf.add(0.1, VERIFIED_SUFFIX)
     left = manifests.backup_name_at(time.time() - 5 * DAY)
@@ -215,7 +215,7 @@ def test_what_was_left_by_a_killed_copy_is_deleted_a_day_later(aws: Node, monkey
     assert shelf.keys() == {whole + TARBALL_SUFFIX, whole + MANIFEST_SUFFIX, whole + VERIFIED_SUFFIX, "notes.txt"}
 
 
-def test_another_clusters_backups_under_the_same_prefix_do_not_count(aws: Node) -> None:
+def test_another_clusters_backups_under_the_same_prefix_do_not_count(aws: AwsNode) -> None:
     shelf = Shelf(aws, keep_count=1, keep_days=0)
     others = [shelf.add(days, VERIFIED_SUFFIX, cluster_id="before") for days in (30, 20)]
     own = [shelf.add(days, VERIFIED_SUFFIX) for days in (3, 2)]
@@ -223,7 +223,7 @@ def test_another_clusters_backups_under_the_same_prefix_do_not_count(aws: Node) 
     assert shelf.names() == [*others, own[1]]
 
 
-def test_of_clusters_that_share_a_prefix_each_deletes_its_own(aws: Node) -> None:
+def test_of_clusters_that_share_a_prefix_each_deletes_its_own(aws: AwsNode) -> None:
     shelf = Shelf(aws, keep_count=1, keep_days=0)
     others = [shelf.add(days, VERIFIED_SUFFIX, cluster="another", cluster_id="a") for days in (30, 20)]
     own = [shelf.add(days, VERIFIED_SUFFIX) for days in (3, 2)]
@@ -234,7 +234,7 @@ def test_of_clusters_that_share_a_prefix_each_deletes_its_own(aws: Node) -> None
     assert shelf.names() == [*others, own[1]]
 
 
-def test_of_versions_none_is_deleted(aws: Node) -> None:
+def test_of_versions_none_is_deleted(aws: AwsNode) -> None:
     """In a versioned bucket, a deletion only adds a marker, and the backup can be brought back."""
     shelf = Shelf(aws, keep_count=1, keep_days=0)
     shelf.admin.put_bucket_versioning(Bucket=BUCKET, VersioningConfiguration={"Status": "Enabled"})
@@ -253,7 +253,7 @@ def test_of_versions_none_is_deleted(aws: Node) -> None:
 
 
 def test_a_locked_bucket_takes_backups_and_hides_them_when_they_are_deleted(
-    aws: Node, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    aws: AwsNode, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The bucket belongs to another account and has Object Lock. A profile may write there."""
     bucket = "locked-backups"
@@ -283,12 +283,12 @@ def test_a_locked_bucket_takes_backups_and_hides_them_when_they_are_deleted(
     assert len(kept) == 3
 
 
-def test_a_copy_is_as_current_as_what_it_was_made_of(aws: Node) -> None:
+def test_a_copy_is_as_current_as_what_it_was_made_of(aws: AwsNode) -> None:
     """Nothing was written for weeks. Only the first bucket has the mark for this."""
     shelf = Shelf(aws, keep_count=1, keep_days=30)
     quiet = shelf.add(40, VERIFIED_SUFFIX)
     shelf.add(0, VERIFIED_SUFFIX)
-    listed = backup_listing.read_listing(repository(shelf.store, PREFIX))
+    listed = backup_listing.read_listing(make_repository(shelf.store, PREFIX))
     marked = tuple(
         (e._replace(confirmed_current_at=listed.listed_at - DAY) if e.name == quiet else e, manifest)
         for e, manifest in listed.rows
@@ -304,7 +304,7 @@ def test_a_copy_is_as_current_as_what_it_was_made_of(aws: Node) -> None:
     )
 
 
-def test_old_segments_of_the_stream_are_deleted_in_batches(aws: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_old_segments_of_the_stream_are_deleted_in_batches(aws: AwsNode, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(aws_backups, "MAX_KEYS_PER_DELETE", 3)
     monkeypatch.setattr(prune, "merge_small_segments", lambda *_: None)  # these segments have no content
     shelf = Shelf(aws, keep_count=1, keep_days=0, stream_days=0)

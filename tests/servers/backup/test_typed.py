@@ -14,11 +14,11 @@ from typing import Any
 import pytest
 
 from tests.lab import processes
-from tests.lab.backups import MANIFEST, names, prefix
-from tests.lab.group import DEADLINE, Group
+from tests.lab.backups import MANIFEST_SUFFIX, backup_key_prefix, list_backup_names
+from tests.lab.group import TIMEOUT_SECONDS, Group
 from tests.lab.ledger import Ledger
 from tests.lab.region import BUCKET, REGION, Region
-from tests.lab.settings import PATIENT
+from tests.lab.settings import LONG_TIMEOUTS
 from zkboot.backup import progress
 from zkboot.settings import aws_keys
 
@@ -28,7 +28,7 @@ COLD = ("--set", "backup.mode=cold")
 @pytest.fixture(scope="module")
 def zk() -> Iterator[Group]:
     with Region() as region:
-        group = region.group(size=3, settings=PATIENT)  # the leader stays the leader
+        group = region.group(size=3, settings=LONG_TIMEOUTS)  # the leader stays the leader
         group.wait_serving(3)
         yield group
 
@@ -53,12 +53,12 @@ def test_what_a_person_types(zk: Group) -> None:
     write(zk)
     made = follower.zkboot("backup")
     assert made.returncode == 0, made.stdout
-    (name,) = names(zk)
+    (name,) = list_backup_names(zk)
     assert (
         re.search(rf"backup {name}, up to 0x[0-9a-f]+: .*/s", made.stdout)
         and f"verified {name} to its last record" in made.stdout
     )
-    assert names(zk, ".verified.json") == {name} and not unfinished(zk)
+    assert list_backup_names(zk, ".verified.json") == {name} and not unfinished(zk)
 
     told = leader.zkboot("backups")
     assert told.returncode == 0 and re.search(rf"^{name} +\d.* hot +20\d\d-", told.stdout, re.MULTILINE), told.stdout
@@ -69,7 +69,7 @@ def test_what_a_person_types(zk: Group) -> None:
 
     again = leader.zkboot("backup")
     assert again.returncode == 0 and f"nothing was written since backup {name}: it is still current" in again.stdout, again.stdout
-    assert names(zk) == {name} == names(zk, ".current.json")
+    assert list_backup_names(zk) == {name} == list_backup_names(zk, ".current.json")
     assert "current as of" in leader.zkboot("backups").stdout
     for machine in zk.living:
         assert "no backup is due: the next one in 24 h" in machine.zkboot("backup", "--scheduled").stdout
@@ -77,14 +77,14 @@ def test_what_a_person_types(zk: Group) -> None:
 
 
 def test_the_timers_of_all_nodes_at_once_make_one_backup(zk: Group) -> None:
-    for key in zk.region.objects(prefix(zk)):
+    for key in zk.region.objects(backup_key_prefix(zk)):
         zk.region.client("s3").delete_object(Bucket=BUCKET, Key=key)
     write(zk)
     leader = zk.leader()
     started = {machine: machine.start_zkboot("backup", "--scheduled") for machine in zk.living}
-    said = {machine: process.communicate(timeout=DEADLINE)[0] for machine, process in started.items()}
+    said = {machine: process.communicate(timeout=TIMEOUT_SECONDS)[0] for machine, process in started.items()}
     assert [process.returncode for process in started.values()] == [0, 0, 0], said
-    (name,) = names(zk)
+    (name,) = list_backup_names(zk)
     makers = [machine for machine, text in said.items() if f"verified {name} to its last record" in text]
     assert len(makers) == 1 and makers[0] is not leader
     others = [text for machine, text in said.items() if machine is not makers[0]]
@@ -98,14 +98,14 @@ def test_a_terminal_sees_a_bar_and_the_line_that_stays(zk: Group) -> None:
     ours, theirs = pty.openpty()
     command = [*machine.command, "verify"]
     process = subprocess.Popen(
-        command, cwd=machine.root, env=machine.typed_environment(), stdin=theirs, stdout=theirs, stderr=theirs
+        command, cwd=machine.root, env=machine.shell_environment(), stdin=theirs, stdout=theirs, stderr=theirs
     )
     os.close(theirs)
     drawn = ""
     with os.fdopen(ours, "rb", buffering=0) as terminal, contextlib.suppress(OSError):  # EIO marks the end of the terminal
         while piece := terminal.read(1000):
             drawn += piece.decode()
-    assert process.wait(DEADLINE) == 0, drawn
+    assert process.wait(TIMEOUT_SECONDS) == 0, drawn
     bar, _, rest = drawn.partition(progress.CLEAR_LINE)[2].rpartition(progress.CLEAR_LINE)
     assert re.search(r"verifying \w+ \[[#-]+\] .* of .*/s, .* left", bar) and re.search(
         r"Z verified \w+ to its last record, .*/s\)", rest
@@ -158,10 +158,10 @@ def test_the_copies_are_listed_and_verified_where_they_are(zk: Group, tmp_path: 
     assert "there is no backup" in machine.zkboot("backups", "--copies", *there).stdout
     write(zk)
     done = machine.zkboot("backup", *there)
-    name = max(names(zk))
-    assert done.returncode == 0 and re.search(rf"copied {name} to s3://{elsewhere}/{prefix(zk)}: .*/s\)", done.stdout), (
-        done.stdout
-    )
+    name = max(list_backup_names(zk))
+    assert done.returncode == 0 and re.search(
+        rf"copied {name} to s3://{elsewhere}/{backup_key_prefix(zk)}: .*/s\)", done.stdout
+    ), done.stdout
     (copy,) = [json.loads(line) for line in machine.zkboot("backups", "--copies", "--json", *there).stdout.splitlines()]
     assert copy["name"] == name and copy["verified"]
     checked = machine.zkboot("verify", "--copies", *there)
@@ -186,7 +186,7 @@ def test_a_manifest_that_cannot_be_read(zk: Group) -> None:
     machine = zk.living[0]
     write(zk)
     assert machine.zkboot("backup").returncode == 0
-    zk.region.client("s3").put_object(Bucket=BUCKET, Key=f"{prefix(zk)}20300101T000000Z{MANIFEST}", Body=b"{}")
+    zk.region.client("s3").put_object(Bucket=BUCKET, Key=f"{backup_key_prefix(zk)}20300101T000000Z{MANIFEST_SUFFIX}", Body=b"{}")
     told = machine.zkboot("backups")
     assert told.returncode == 1 and "20300101T000000Z.manifest.json: not a manifest of schema 1" in told.stdout, told.stdout
     (bad,) = [line for line in map(json.loads, machine.zkboot("backups", "--json").stdout.splitlines()) if "error" in line]
@@ -202,7 +202,7 @@ def test_a_manifest_that_cannot_be_read(zk: Group) -> None:
     write(zk)
     assert machine.zkboot("backup").returncode == 0
     assert "verified 20300101T000001Z to its last record" in machine.zkboot("verify").stdout
-    for key in zk.region.objects(f"{prefix(zk)}2030"):
+    for key in zk.region.objects(f"{backup_key_prefix(zk)}2030"):
         zk.region.client("s3").delete_object(Bucket=BUCKET, Key=key)
 
 
@@ -211,7 +211,7 @@ def test_a_manifest_that_cannot_be_read(zk: Group) -> None:
 
 @pytest.mark.slow
 def test_one_followers_server_is_stopped_and_started_again(zk: Group) -> None:
-    leader, follower, earlier = zk.leader(), zk.followers()[0], names(zk)
+    leader, follower, earlier = zk.leader(), zk.followers()[0], list_backup_names(zk)
     with Ledger(zk) as ledger:
         ledger.wait_writing()
         before = follower.server_pid
@@ -220,8 +220,8 @@ def test_one_followers_server_is_stopped_and_started_again(zk: Group) -> None:
         zk.wait_serving(3)
         ledger.wait_writing()
     assert not ledger.report.lost
-    (name,) = names(zk) - earlier
-    assert name in names(zk, ".verified.json")
+    (name,) = list_backup_names(zk) - earlier
+    assert name in list_backup_names(zk, ".verified.json")
     assert follower.server_pid != before and zk.leader() is leader
     assert re.search(r"stopping server \d for a cold backup; the other servers keep serving", done.stdout)
     assert done.stdout.index("the server is started again") < done.stdout.index(f"verified {name}")
@@ -271,12 +271,12 @@ def test_killed_while_the_server_is_stopped_recovery_starts_it(zk: Group, at: st
 @pytest.mark.long
 def test_a_bucket_that_denies_in_the_middle(zk: Group) -> None:
     write(zk)
-    follower, before = zk.followers()[0], names(zk)
+    follower, before = zk.followers()[0], list_backup_names(zk)
     with zk.region.deny("s3:PutObject", follower) as fault:
         fault.only = lambda environ: environ["PATH_INFO"].endswith(".tar.gz")
         done = follower.zkboot("backup", *COLD)
     assert done.returncode == 3 and "the server is started again" in done.stdout, done.stdout
-    assert "the instance role needs the permission s3:PutObject" in done.stdout and names(zk) == before
+    assert "the instance role needs the permission s3:PutObject" in done.stdout and list_backup_names(zk) == before
     zk.wait_serving(3)
 
 
@@ -287,9 +287,9 @@ def test_a_drill_is_due_once_a_week_on_one_node(zk: Group) -> None:
     write(zk)
     leader = zk.leader()
     assert zk.followers()[0].zkboot("backup").returncode == 0
-    name = max(names(zk))
+    name = max(list_backup_names(zk))
     started = {machine: machine.start_zkboot("verify", "--drill", "--scheduled") for machine in zk.living}
-    said = {machine: process.communicate(timeout=DEADLINE)[0] for machine, process in started.items()}
+    said = {machine: process.communicate(timeout=TIMEOUT_SECONDS)[0] for machine, process in started.items()}
     drillers = [machine for machine, text in said.items() if f"drilled {name}: a server started from it " in text]
     assert len(drillers) == 1 and drillers[0] is not leader, said
     others = [text for machine, text in said.items() if machine is not drillers[0]]
@@ -319,5 +319,7 @@ def test_what_a_killed_drill_left_is_removed_by_the_next_look(zk: Group, at: str
     assert (state / "drill").exists()
     assert "no drill is due" in machine.zkboot("verify", "--drill", "--scheduled").stdout
     assert not (state / "drill").exists()
-    servers = {pid for pid in processes.every() if any(f"{machine.root}/" in word for word in processes.command_line(pid)[1:2])}
+    servers = {
+        pid for pid in processes.all_pids() if any(f"{machine.root}/" in word for word in processes.command_line(pid)[1:2])
+    }
     assert servers == {machine.server_pid}, "the scratch server is gone, the node's own is not"

@@ -5,11 +5,11 @@ from pathlib import Path
 
 import pytest
 
+from tests.lab.alarm_watcher import AlarmWatcher, MetricsReceiver
 from tests.lab.region import Region
-from tests.lab.watched import Lines, Watched
 
 
 @pytest.fixture
-def watched(region: Region) -> Iterator[Watched]:
-    with tempfile.TemporaryDirectory() as folder, closing(Lines(Path(folder) / "journal")) as lines:
-        yield Watched(region, lines)
+def watched(region: Region) -> Iterator[AlarmWatcher]:
+    with tempfile.TemporaryDirectory() as folder, closing(MetricsReceiver(Path(folder) / "journal")) as lines:
+        yield AlarmWatcher(region, lines)

@@ -13,15 +13,21 @@ from kazoo.protocol.serialization import Create
 from kazoo.security import OPEN_ACL_UNSAFE
 
 from tests.lab import ensemble
-from tests.lab.gray import FSYNC, falsify, stuck
+from tests.lab.alarm_watcher import AlarmWatcher
+from tests.lab.gray import FSYNC_THREAD, falsify_log_entry, stall_thread
 from tests.lab.group import Group
 from tests.lab.machines import Machine
 from tests.lab.region import Region
-from tests.lab.restores import CONFIRM, back_up
-from tests.lab.story import LONG, between_turns, holder, record, serves_again
-from tests.lab.stream import records
-from tests.lab.survivors import archived, ensemble_of
-from tests.lab.watched import Watched
+from tests.lab.restores import CONFIRM, ensure_current_backup
+from tests.lab.scenario_helpers import (
+    LONG_TIMEOUT_SECONDS,
+    between_cycles,
+    claimed_server_id,
+    read_cluster_record,
+    wait_serving_after_restart,
+)
+from tests.lab.stream import read_log_entries
+from tests.lab.survivors import create_reported_ensemble, quarantined_zxids
 from zkboot.zookeeper.protocol.health_probe import CONNECT_REQUEST
 
 CREATE = struct.pack(">ii", 1, Create.type) + Create("/precious", b"the truth", OPEN_ACL_UNSAFE, 0).serialize()
@@ -35,15 +41,15 @@ def framed(*requests: bytes) -> bytes:
 def make_wrong(zk: Group, machine: Machine) -> None:
     """The server starts again, and one write in its log has other data."""
     server = machine.server_pid
-    with between_turns(machine):
+    with between_cycles(machine):
         machine.kill_server()
         zk.wait_until(lambda: not machine.server_pid, "its server has ended")
-        falsify(machine.root / "vol/data", b"the truth")
-    serves_again(zk, machine, server)
+        falsify_log_entry(machine.root / "vol/data", b"the truth")
+    wait_serving_after_restart(zk, machine, server)
 
 
 def precious(zk: Group) -> list[bytes]:
-    zk.wait_serving(3, LONG)
+    zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
     found = []
     for machine in zk.living:
         with ensemble.client(machine.address) as client:
@@ -55,13 +61,13 @@ def precious(zk: Group) -> list[bytes]:
 @pytest.mark.slow
 def test_a_broken_request_costs_no_acknowledged_write(region: Region) -> None:
     """Java's client may greet twice. If a write waits for the disks then, the leader's memory lacks it, and no log does."""
-    zk = ensemble_of(region, 3, settings={"zookeeper": {"tick_time": 1000}})
+    zk = create_reported_ensemble(region, 3, settings={"zookeeper": {"tick_time": 1000}})
     (through, other), leader = zk.followers(), zk.leader()
-    back_up(zk, through)
+    ensure_current_backup(zk, through)
     with socket.create_connection((through.address, through.client_port), 20) as connection:
         connection.sendall(framed(CONNECT_REQUEST))
         connection.recv(1024)
-        with stuck(through.server_pid, FSYNC), stuck(other.server_pid, FSYNC):
+        with stall_thread(through.server_pid, FSYNC_THREAD), stall_thread(other.server_pid, FSYNC_THREAD):
             connection.sendall(framed(CREATE, SECOND_GREETING))
             zk.wait_until(lambda: logged_twice(leader), "the leader has proposed both")
         assert struct.unpack_from(">4xi8xi", connection.recv(1024)) == (1, 0), "the write is acknowledged"
@@ -72,16 +78,16 @@ def test_a_broken_request_costs_no_acknowledged_write(region: Region) -> None:
             return has_it(leader) or (zk.leader() is not leader and bool(leader.said("terminate-instances")))
         return False
 
-    zk.wait_until(settled, "the wrong member does not lead", LONG)
-    assert not any(map(archived, zk.living)) and has_it(through) and has_it(other)
+    zk.wait_until(settled, "the wrong member does not lead", LONG_TIMEOUT_SECONDS)
+    assert not any(map(quarantined_zxids, zk.living)) and has_it(through) and has_it(other)
     if not has_it(leader):
         assert [wrong_znodes(machine) for machine in (through, other, leader)] == [[], [], ["/precious"]]
         region.terminate(leader)
-    assert precious(zk) == [b"the truth"] * 3 and record(zk)["generation"] == 1
+    assert precious(zk) == [b"the truth"] * 3 and read_cluster_record(zk)["generation"] == 1
 
 
 def logged_twice(machine: Machine) -> bool:
-    zxids = [one.zxid for one in records(machine.root / "vol/data")]
+    zxids = [one.zxid for one in read_log_entries(machine.root / "vol/data")]
     return len(set(zxids)) < len(zxids)
 
 
@@ -93,36 +99,38 @@ def has_it(machine: Machine) -> bool:
 
 @pytest.mark.long
 def test_a_survivor_with_a_mismatch_serves_and_warns_until_it_is_restarted(region: Region) -> None:
-    zk = ensemble_of(region, 3)
+    zk = create_reported_ensemble(region, 3)
     survivor, *gone = *zk.followers(), zk.leader()
     with ensemble.client(survivor.address) as client:
         client.create("/precious", b"the truth")
     make_wrong(zk, survivor)
     for machine in gone:
         region.terminate(machine)
-    zk.wait_until(lambda: record(zk)["created"] == [1, 2] and zk.in_service(3), "the next generation", LONG)
+    zk.wait_until(
+        lambda: read_cluster_record(zk)["created"] == [1, 2] and zk.in_service(3), "the next generation", LONG_TIMEOUT_SECONDS
+    )
     assert "WARNING" in survivor.zkboot("plan").stdout
     zk.wait_until(lambda: survivor.zkboot("restart", *CONFIRM).returncode == 0, "a rolling restart begins")
-    zk.wait_until(lambda: re.search("healthy: (?!.*WARNING)", survivor.zkboot("plan").stdout), "no warning", LONG)
+    zk.wait_until(lambda: re.search("healthy: (?!.*WARNING)", survivor.zkboot("plan").stdout), "no warning", LONG_TIMEOUT_SECONDS)
 
 
 @pytest.mark.slow
 def test_a_restore_whose_digests_do_not_match_serves_and_warns(region: Region) -> None:
-    zk = ensemble_of(region, 1)
+    zk = create_reported_ensemble(region, 1)
     (seed,) = zk.living
     with ensemble.client(seed.address) as client:
         client.create("/precious", b"before")
-        back_up(zk, seed)
+        ensure_current_backup(zk, seed)
         client.set("/precious", b"the truth")
         client.create("/later")
     zk.wait_until(lambda: seed.zkboot("show", "/later").returncode == 0, "the stream has the writes")
     seed.stop_at_step("before:build:pause")
     typed = seed.start_zkboot("restore", "--replace-live", *CONFIRM)
-    zk.wait_until(lambda: seed.stopped_at_step, "the seed is about to build its disk", LONG)
-    falsify(seed.root / "vol/data", b"the truth")
+    zk.wait_until(lambda: seed.stopped_at_step, "the seed is about to build its disk", LONG_TIMEOUT_SECONDS)
+    falsify_log_entry(seed.root / "vol/data", b"the truth")
     seed.stop_at_step()
     seed.thaw_zkboot()
-    said = typed.communicate(timeout=LONG)[0]
+    said = typed.communicate(timeout=LONG_TIMEOUT_SECONDS)[0]
     assert typed.returncode == 0 and "does not match its digests" in said, said
     with ensemble.client(seed.address) as client:
         assert client.get("/precious")[0] == b"THE TRUTH" and client.exists("/later")
@@ -131,17 +139,19 @@ def test_a_restore_whose_digests_do_not_match_serves_and_warns(region: Region) -
 
 @pytest.mark.slow
 def test_an_only_voter_that_answers_no_reads_is_restarted(region: Region) -> None:
-    zk = ensemble_of(region, 1)
+    zk = create_reported_ensemble(region, 1)
     (voter,) = zk.living
     server, log = voter.server_pid, voter.root / "var/zkboot/zookeeper.log"
     with socket.create_connection((voter.address, voter.client_port), 20) as connection:
         connection.sendall(framed(CONNECT_REQUEST))
         connection.recv(1024)
-        with stuck(server, FSYNC):
+        with stall_thread(server, FSYNC_THREAD):
             connection.sendall(framed(CREATE, SECOND_GREETING))
             zk.wait_until(lambda: "Failed to process" in log.read_text(), "the server has met the malformed request")
-    zk.wait_until(lambda: voter.said("is restarted: it answers writes, but no reads"), "zkboot restarts the server", LONG)
-    serves_again(zk, voter, server)
+    zk.wait_until(
+        lambda: voter.said("is restarted: it answers writes, but no reads"), "zkboot restarts the server", LONG_TIMEOUT_SECONDS
+    )
+    wait_serving_after_restart(zk, voter, server)
     with ensemble.client(voter.address) as client:
         assert client.exists_async("/").get(timeout=20)
 
@@ -153,31 +163,31 @@ def wrong_znodes(machine: Machine) -> list[str]:
 
 
 @pytest.mark.long
-def test_the_member_that_differs_is_the_last_right_one(watched: Watched) -> None:
+def test_the_member_that_differs_is_the_last_right_one(watched: AlarmWatcher) -> None:
     zk = watched.group(3, {})
     zk.wait_serving(3)
     right, wrong = zk.leader(), zk.followers()
     with ensemble.client(right.address) as client:
         client.create("/precious", b"the truth")
-    back_up(zk, right)
+    ensure_current_backup(zk, right)
     watched.wait_alarm("impaired", fires=False)
     for machine in wrong:
         make_wrong(zk, machine)
-    zk.wait_until(lambda: zk.leader() in wrong, "the leader has given way to the majority", LONG)
+    zk.wait_until(lambda: zk.leader() in wrong, "the leader has given way to the majority", LONG_TIMEOUT_SECONDS)
     zk.wait_serving(3)
     watched.wait_alarm("impaired")
-    assert re.findall(r"the tree of server (\d+)", wrong[0].zkboot("status").stdout) == [str(holder(zk, right))]
+    assert re.findall(r"the tree of server (\d+)", wrong[0].zkboot("status").stdout) == [str(claimed_server_id(zk, right))]
     assert right.zkboot("verify", "--drill").returncode == 1
     right.zkboot("backup", "--scheduled")
     watched.wait_alarm("drill-failed")
 
     assert [wrong_znodes(machine) for machine in (right, *wrong)] == [[], ["/precious"], ["/precious"]]
-    assert right.zkboot("reseed", "--replace-live", "--confirm", "zk", timeout=LONG).returncode == 0
-    zk.wait_serving(3, LONG)
+    assert right.zkboot("reseed", "--replace-live", "--confirm", "zk", timeout=LONG_TIMEOUT_SECONDS).returncode == 0
+    zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
     for machine in zk.living:
         with ensemble.client(machine.address) as client:
             assert client.get("/precious")[0] == b"the truth"
-    back_up(zk, right)
+    ensure_current_backup(zk, right)
     assert right.zkboot("verify", "--drill").returncode == 0
     right.zkboot("backup", "--scheduled")
     zk.wait_until(lambda: right.zkboot("restart", *CONFIRM).returncode == 0, "a rolling restart begins")

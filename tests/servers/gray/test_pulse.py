@@ -9,8 +9,8 @@ import pytest
 from tests.lab import ensemble, processes
 from tests.lab import gray as faults
 from tests.lab.region import Region
-from tests.lab.servers import IDENTITY, Machine, machines
-from tests.lab.story import have_it_look, hear
+from tests.lab.scenario_helpers import force_full_check, wait_for_log_line
+from tests.lab.servers import IDENTITY, Machine, open_machines
 from zkboot.cli import node_status
 from zkboot.model import Configuration, Mode, ProbeResult, Role, TlsStage
 from zkboot.tls import authority
@@ -35,11 +35,11 @@ def expect_well(machine: Machine) -> None:
 
 
 def pid_of(machine: Machine) -> int:
-    return processes.pid_of(machine.root / "run/zookeeper.pid")
+    return processes.read_pid_file(machine.root / "run/zookeeper.pid")
 
 
 def test_each_fault_shows_also_with_local_sessions(tmp_path: Path) -> None:
-    with machines(tmp_path, 2, extra={"localSessionsEnabled": True}) as (leader, observer):
+    with open_machines(tmp_path, 2, extra={"localSessionsEnabled": True}) as (leader, observer):
         assert leader.server.probe_health(leader.address) is None
         leader.create()
         observer.join(leader, Role.OBSERVER)
@@ -50,19 +50,19 @@ def test_each_fault_shows_also_with_local_sessions(tmp_path: Path) -> None:
         assert not any(
             one.counters_unknown for one in node_status.fetch_server_stats([leader.line(), observer.line()], 30).values()
         )
-        with faults.stuck(pid_of(observer), faults.FSYNC):
+        with faults.stall_thread(pid_of(observer), faults.FSYNC_THREAD):
             first, second = take(observer), take(observer)
             assert second.seconds is not None and second.zxid > first.zxid and second.flushed == first.flushed
-        with faults.deaf(pid_of(leader)):
+        with faults.close_election_port(pid_of(leader)):
             assert take(leader).deaf
-        with faults.stuck(pid_of(leader), faults.REQUESTS_OF_A_LEADER):
+        with faults.stall_thread(pid_of(leader), faults.LEADER_REQUEST_THREAD):
             assert take(observer, 0.5).seconds is None
             first = take(leader, 0.5)
             assert first.seconds is None and take(leader, 0.5)._replace(deaf=first.deaf) == first
 
 
 def test_with_required_tls_and_the_prometheus_provider(tmp_path: Path) -> None:
-    with machines(tmp_path, 1, tls="required", metrics_port=20_000 + os.getpid() % 10_000) as (one,):
+    with open_machines(tmp_path, 1, tls="required", metrics_port=20_000 + os.getpid() % 10_000) as (one,):
         ca = authority.create_ca("members", "test", time.time())
         own = authority.issue_certificate(ca, "member", [one.address], time.time(), 1)
         tls_files.write_files(
@@ -86,7 +86,7 @@ def test_with_required_tls_and_the_prometheus_provider(tmp_path: Path) -> None:
 
 
 def test_a_server_that_ran_out_of_memory_is_known_by_that(tmp_path: Path) -> None:
-    with machines(tmp_path, 1, heap="4m") as (one,):
+    with open_machines(tmp_path, 1, heap="4m") as (one,):
         assert not one.server.inspect_process().out_of_memory
         one.disk.build_empty_seed(IDENTITY, 1, Configuration(0, (one.line(),)), 0)
         one.start()
@@ -105,6 +105,6 @@ def test_a_leader_with_very_many_top_level_names_serves_and_is_warned_of(region:
             for number in range(first, first + 500):
                 jobs.create(f"/job-{number}"), jobs.delete(f"/job-{number}")
             jobs.commit()
-    have_it_look(one)
-    hear(one, r"healthy: .* WARNING: `mntr` is slow, because .* more than 7\d,000 top-level znodes", region)
+    force_full_check(one)
+    wait_for_log_line(one, r"healthy: .* WARNING: `mntr` is slow, because .* more than 7\d,000 top-level znodes", region)
     assert one.server_pid == server

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab.zk_data import LOG_HEADER, record, text, write_log, write_snapshot
+from tests.lab.zk_data import LOG_HEADER, pack_log_entry, pack_string, write_log, write_snapshot
 from zkboot.errors import DamagedData
 from zkboot.migrate import gap_detection, required_settings
 from zkboot.migrate.import_files import ImportFolders
@@ -42,8 +42,13 @@ def test_logs_without_a_snapshot_must_begin_in_the_first_epoch(tmp_path: Path) -
     ],
 )
 def test_a_new_epoch_must_continue_the_tree(tmp_path: Path, kind: int, path: str, count: int, follows: bool) -> None:
-    body = text(path) + text("data") + (struct.pack(">i?", 0, False) if kind == CREATE else b"") + struct.pack(">i", count)
-    (log := tmp_path / "log.200000001").write_bytes(LOG_HEADER + record(E2 + 1, body, kind))
+    body = (
+        pack_string(path)
+        + pack_string("data")
+        + (struct.pack(">i?", 0, False) if kind == CREATE else b"")
+        + struct.pack(">i", count)
+    )
+    (log := tmp_path / "log.200000001").write_bytes(LOG_HEADER + pack_log_entry(E2 + 1, body, kind))
     signs = gap_detection.check_gaps_between_epochs(str(write_snapshot(tmp_path, E1 + 5, version="3.4")), [str(log)])
     if follows:
         assert "no digest to prove" in next(signs)

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from tests.lab.laptop import Typed, zkboot
+from tests.lab.laptop import CliResult, run_zkboot_cli
 from zkboot.cli import request_handler, request_sender
 from zkboot.errors import UnknownFact
 from zkboot.remote.request import QUESTION_PREFIX, CommandResult, Request, decode_request, execute_at_most_once
@@ -24,9 +24,9 @@ def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("ZKBOOT_CONFIG", f"{tmp_path}/zkboot.toml")
 
 
-def answer(document: str, line: str, **more: Any) -> Typed:
+def answer(document: str, line: str, **more: Any) -> CliResult:
     request = Request("a" * 32, int(time.time()) + 600, 1, line.split())._replace(**more)
-    return zkboot("answer", document, "--", request.encode(), cluster="")
+    return run_zkboot_cli("answer", document, "--", request.encode(), cluster="")
 
 
 @pytest.mark.parametrize(
@@ -100,4 +100,4 @@ def test_long_output_keeps_whole_lines_and_its_end() -> None:
 
 
 def test_an_instance_without_a_cluster_does_not_mean_this_node() -> None:
-    assert "work only with --cluster" in zkboot("reseed", "--instance", "i-2", cluster="").err
+    assert "work only with --cluster" in run_zkboot_cli("reseed", "--instance", "i-2", cluster="").err

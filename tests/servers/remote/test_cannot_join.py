@@ -17,17 +17,17 @@ from moto.core.responses import ActionResult
 from moto.ec2.responses import EC2Response
 
 from tests.lab.errors import NotPossibleHere
-from tests.lab.faults import Environ, Fault, deny, refuse
-from tests.lab.group import DEADLINE, Group
-from tests.lab.iam import Call
-from tests.lab.isolation import VOID, ip
+from tests.lab.faults import Environ, Fault, deny, drop_connection
+from tests.lab.group import TIMEOUT_SECONDS, Group
+from tests.lab.iam import ApiCall
+from tests.lab.isolation import BLACKHOLE_RULE, run_ip_commands
 from tests.lab.journal import Journald
-from tests.lab.laptop import CLUSTER, LOG_GROUP, Agents, account, shipped_metrics, zkboot
+from tests.lab.laptop import CLUSTER, LOG_GROUP, SsmAgents, open_stack_region, run_zkboot_cli, ship_metrics_to_log_group
 from tests.lab.machines import Machine
 from tests.lab.network import Namespaces
-from tests.lab.schema import checked
-from tests.lab.settings import NO_STREAM, SMALL_JVM
-from tests.lab.story import newest
+from tests.lab.scenario_helpers import newest_machine
+from tests.lab.schema import parse_and_validate
+from tests.lab.settings import NO_STREAM, SMALL_JVM_FLAGS
 from zkboot.remote import cluster_facts, cluster_health, instance_problems
 from zkboot.settings.keys import Aws, Node, Settings
 from zkboot.zookeeper.process.join_diagnostics import NodeJoinDiagnostics
@@ -43,7 +43,7 @@ class OfNewInstances(Fault):
 
     spared = ""
 
-    def meets(self, who: str, call: Call, environ: Environ) -> bool:
+    def meets(self, who: str, call: ApiCall, environ: Environ) -> bool:
         return who.startswith("i-") and who != self.spared and super().meets(who, call, environ)
 
 
@@ -51,12 +51,12 @@ class OfNewInstances(Fault):
 def zk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Group]:
     """An ensemble of one. The metrics of later instances reach the log group only once `tmp_path/later` leads to the journal."""
     try:
-        with account(Namespaces()) as region, shipped_metrics(region) as journal:
+        with open_stack_region(Namespaces()) as region, ship_metrics_to_log_group(region) as journal:
             (tmp_path / "first").symlink_to(journal)
             journals = [str(tmp_path / "first"), str(tmp_path / "later")]
             zk = region.cluster(1, settings=SETTINGS, environment=lambda index: {"ZKBOOT_LAB_JOURNAL": journals[index]})
             zk.wait_serving(1)
-            Agents(region, monkeypatch)
+            SsmAgents(region, monkeypatch)
             with region.signed_in("rescuer"):
                 yield zk
     except NotPossibleHere as reason:
@@ -75,21 +75,21 @@ def show_boot_log_on_console(machine: Machine, monkeypatch: pytest.MonkeyPatch) 
 
 
 def run_ip(machine: Machine, *commands: str) -> None:
-    ip(*commands, prefix=machine.network.typed(int(machine.typed_environment()["ZKBOOT_LAB_INIT"]), ()))
+    run_ip_commands(*commands, prefix=machine.network.typed(int(machine.shell_environment()["ZKBOOT_LAB_INIT"]), ()))
 
 
 @contextmanager
 def closed_ports(machine: Machine, *ports: int) -> Iterator[None]:
     """Drop the machine's packets to these ports without an answer, as a security group does."""
-    run_ip(machine, *(f"rule add ipproto tcp dport {port} {VOID}" for port in ports))
+    run_ip(machine, *(f"rule add ipproto tcp dport {port} {BLACKHOLE_RULE}" for port in ports))
     yield
-    run_ip(machine, *(f"rule delete ipproto tcp dport {port} {VOID}" for port in ports))
+    run_ip(machine, *(f"rule delete ipproto tcp dport {port} {BLACKHOLE_RULE}" for port in ports))
 
 
 def wait_for_status(pattern: str) -> None:
     """Wait until the output of `status` matches. Each look costs a dozen calls, so this looks less often than `wait_until`."""
-    end = time.monotonic() + DEADLINE
-    while not re.search(pattern, (shown := zkboot("status")).out):
+    end = time.monotonic() + TIMEOUT_SECONDS
+    while not re.search(pattern, (shown := run_zkboot_cli("status")).out):
         assert time.monotonic() < end, f"`status` does not say {pattern}:\n{shown.out}{shown.err}"
         time.sleep(1)
 
@@ -98,13 +98,13 @@ def expect_cause(zk: Group, new: Machine, cause: str) -> None:
     """Check that each place names this cause, a regular expression, and that no hint leads to another instance."""
     named = re.compile(f"{new.instance_id} cannot join: .*{cause}")
     wait_for_status(named.pattern)
-    waited = zkboot("status", "--wait", "--timeout", "2m")
+    waited = run_zkboot_cli("status", "--wait", "--timeout", "2m")
     print(waited.err, end="")
     assert waited.code == 1 and named.search(waited.err) and named.search(waited.out)
     assert set(re.findall(r"--instance (i-\w+)", waited.err)) == {new.instance_id}
-    (status,) = checked(zkboot("status", "--json").out, "overview")
+    (status,) = parse_and_validate(run_zkboot_cli("status", "--json").out, "overview")
     assert status["health"] == "degraded" and any(named.search(problem["error"]) for problem in status["problems"])
-    assert named.search(zkboot("plan").err), "the healthy member answers"
+    assert named.search(run_zkboot_cli("plan").err), "the healthy member answers"
     assert re.search(cause, new.zkboot("plan").stdout)
     assert re.search(f"Z waiting.*{cause}", (new.root / "cloud-init-output.log").read_text())
 
@@ -114,26 +114,28 @@ def test_each_cause_is_named_wherever_the_operator_looks(zk: Group, tmp_path: Pa
         monkeypatch.setattr(module, minutes, 0.0)
     region, (old,), ssm = zk.region, zk.living, zk.region.client("ssm")
     faults = no_s3, no_permission, no_ssm = (
-        OfNewInstances(refuse, calls="s3:*"),
+        OfNewInstances(drop_connection, calls="s3:*"),
         OfNewInstances(deny, calls="ec2:DescribeInstances"),
-        OfNewInstances(refuse, calls="ssm:*"),
+        OfNewInstances(drop_connection, calls="ssm:*"),
     )
     for fault in faults:
         fault.spared = old.instance_id
         region.gateway.add(fault)
     options = tmp_path / "jvm.options"
     options.write_text("-XX:+NoSuchOption\n")
-    zk.new_version(SETTINGS | {"zookeeper": {"sasl": "on", "jvm_flags": [*SMALL_JVM, f"-XX:VMOptionsFile={options}"]}})
+    zk.new_launch_template_version(
+        SETTINGS | {"zookeeper": {"sasl": "on", "jvm_flags": [*SMALL_JVM_FLAGS, f"-XX:VMOptionsFile={options}"]}}
+    )
     zk.refresh()
     zk.wait_until(lambda: len(zk.machines) == 2, "the successor is launched")
-    new = newest(zk)
+    new = newest_machine(zk)
     show_boot_log_on_console(new, monkeypatch)
 
     # Without a route to CloudWatch Logs too, only the console tells. A viewer may not read it.
     wait_for_status(rf"{new.instance_id} is not in service, .* its console ends with: .*s3:GetObject on .*\ndegraded: ")
-    assert "its console ends with" in zkboot("plan").err
+    assert "its console ends with" in run_zkboot_cli("plan").err
     with region.signed_in("viewer"):
-        status = zkboot("status")
+        status = run_zkboot_cli("status")
     assert status.code == 3 and "the cause is unknown, because its console cannot be read (ec2:GetConsoleOutput" in status.out
     (tmp_path / "later").symlink_to(tmp_path / "first")
     expect_cause(zk, new, r"s3:GetObject on \S+record.json: .*check name resolution, routes")

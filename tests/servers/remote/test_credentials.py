@@ -10,7 +10,7 @@ import pytest
 from botocore.credentials import RefreshableCredentials
 
 from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET
-from tests.lab.laptop import Account, account, zkboot
+from tests.lab.laptop import StackRegion, open_stack_region, run_zkboot_cli
 from zkboot.aws import credentials
 from zkboot.aws.session import get_shared_clients
 
@@ -20,8 +20,8 @@ ALL = {"Effect": "Allow", "Action": "*", "Resource": "*"}
 
 
 @pytest.fixture(scope="module")
-def region() -> Iterator[Account]:
-    with account() as region:
+def region() -> Iterator[StackRegion]:
+    with open_stack_region() as region:
         region.cluster(0)
         iam, policy = region.client("iam"), json.dumps({"Version": "2012-10-17", "Statement": [ALL]})
         trust = {"Effect": "Allow", "Principal": {"AWS": "*"}, "Action": "sts:AssumeRole"}
@@ -33,7 +33,7 @@ def region() -> Iterator[Account]:
 
 
 @pytest.fixture
-def config(region: Account, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+def config(region: StackRegion, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     (tmp_path / "keys").write_text(f"[ann]\naws_access_key_id = {ADMIN_KEY}\naws_secret_access_key = {ADMIN_SECRET}\n")
     (tmp_path / "config").write_text("[profile production]\n")
     files = {"AWS_CONFIG_FILE": tmp_path / "config", "AWS_SHARED_CREDENTIALS_FILE": tmp_path / "keys", "HOME": tmp_path}
@@ -74,7 +74,7 @@ def prompter(monkeypatch: pytest.MonkeyPatch, ask: object) -> None:
 def test_a_mistake_in_the_profile_is_named(config: Path, lines: str, says: str, monkeypatch: pytest.MonkeyPatch) -> None:
     config.write_text(f"[profile production]\n{lines}")
     prompter(monkeypatch, no_terminal)
-    typed = zkboot("backups")
+    typed = run_zkboot_cli("backups")
     assert typed.code == 2 and typed.err.startswith("zkboot: the AWS profile production cannot be used: ") and says in typed.err
 
 
@@ -82,16 +82,16 @@ def test_a_credential_process_runs_once(config: Path, tmp_path: Path) -> None:
     keys = json.dumps({"Version": 1, "AccessKeyId": ADMIN_KEY, "SecretAccessKey": ADMIN_SECRET})
     (tmp_path / "vault.py").write_text(f"print({keys!r}); open({str(tmp_path / 'runs')!r}, 'a').write('x')")
     config.write_text(f"[profile production]\ncredential_process = {sys.executable} {tmp_path}/vault.py\n")
-    assert zkboot("backups").code == 0 and (tmp_path / "runs").read_text() == "x"
+    assert run_zkboot_cli("backups").code == 0 and (tmp_path / "runs").read_text() == "x"
 
 
 def test_one_mfa_code_lasts_for_the_next_command_too(config: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     config.write_text(f"[profile production]\n{MFA}")
     prompter(monkeypatch, lambda prompt: "123456")
-    assert zkboot("backups").code == 0
+    assert run_zkboot_cli("backups").code == 0
     new_process()
     prompter(monkeypatch, no_terminal)
-    assert zkboot("backups").code == 0
+    assert run_zkboot_cli("backups").code == 0
     assert [file.stat().st_mode & 0o77 for file in config.parent.glob(".aws/cli/cache/*")] == [0]
 
 
@@ -110,15 +110,15 @@ def test_credentials_that_expire_end_a_wait(config: Path, line: str, monkeypatch
 
     for module in ("remote.waiting", "cli.watch", "cli.log_search"):
         monkeypatch.setattr(f"zkboot.{module}.time", Time())
-    typed = zkboot(*line.split())
+    typed = run_zkboot_cli(*line.split())
     assert typed.code == 2 and "your credentials have expired; sign in again" in typed.err
 
 
 def test_what_aws_refuses_gets_no_advice_for_an_instance(config: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("AWS_PROFILE", "ann")
-    typed = zkboot("logs", cluster="ordres")
+    typed = run_zkboot_cli("logs", cluster="ordres")
     assert typed.code == 2 and "; check --cluster, --region" in typed.err
     config.with_name("keys").write_text("[ann]\naws_access_key_id = AKIANOBODY\naws_secret_access_key = x\n")
     new_process()
-    typed = zkboot("clusters", cluster="")
+    typed = run_zkboot_cli("clusters", cluster="")
     assert typed.code == 2 and "; AWS does not accept your credentials: sign in again" in typed.err

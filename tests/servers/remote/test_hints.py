@@ -94,7 +94,7 @@ def test_a_path_reaches_the_command_as_it_is(path: str) -> None:
 
 
 def test_a_refused_name_stays_text() -> None:
-    assert laptop.zkboot("status", cluster="a\x1b[2J\nb").err.startswith("zkboot: --cluster a\\x1b[2J\\nb: ")
+    assert laptop.run_zkboot_cli("status", cluster="a\x1b[2J\nb").err.startswith("zkboot: --cluster a\\x1b[2J\\nb: ")
 
 
 def test_help_is_a_command(capsys: pytest.CaptureFixture[str]) -> None:

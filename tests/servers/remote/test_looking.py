@@ -7,51 +7,51 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.lab.laptop import CLUSTER, Account, account, zkboot
+from tests.lab.laptop import CLUSTER, StackRegion, open_stack_region, run_zkboot_cli
 from tests.lab.region import BUCKET
-from tests.lab.schema import checked
+from tests.lab.schema import parse_and_validate
 from zkboot.remote import cluster_facts, discovery, rollout_wait
 
 
 @pytest.fixture(scope="module")
-def region() -> Iterator[Account]:
-    with account() as region:
+def region() -> Iterator[StackRegion]:
+    with open_stack_region() as region:
         region.no_capacity("a", "b", "c")
         region.cluster(3, settings={"backup": {"prefix": "old/"}, "node": {"java": "/opt/java"}})
         region.group(0, name="of-another-team")
         yield region
 
 
-def test_settings_come_from_the_user_data_but_not_the_programs_and_the_proxy(region: Account) -> None:
+def test_settings_come_from_the_user_data_but_not_the_programs_and_the_proxy(region: StackRegion) -> None:
     found = discovery.load_cluster_settings(CLUSTER, None, {})
     assert (found.aws.bucket, found.backup.prefix, found.node.java, found.aws.proxy) == (BUCKET, "old/", "java", "")
 
 
-def test_the_parameter_of_a_stack_is_enough(region: Account) -> None:
+def test_the_parameter_of_a_stack_is_enough(region: StackRegion) -> None:
     told = {"aws": {"bucket": "theirs"}, "backup": {"prefix": None, "of_a_later_version": 1}, "timing": {"recover_interval": 90}}
     region.client("ssm").put_parameter(Name="/zkboot/new/stack", Value=json.dumps(told), Type="String")
     found = discovery.load_cluster_settings("new", None, {})
     assert (found.backup.bucket, found.backup.prefix, found.timing.recover_interval) == ("theirs", "backups/new/", 90)
 
 
-def test_the_backups_of_a_stack_that_is_gone_need_only_the_bucket(region: Account) -> None:
+def test_the_backups_of_a_stack_that_is_gone_need_only_the_bucket(region: StackRegion) -> None:
     assert (
         "`zkboot clusters --region eu-west-1` lists the clusters"
-        in zkboot("backups", "--region", "eu-west-1", cluster="gone").err
+        in run_zkboot_cli("backups", "--region", "eu-west-1", cluster="gone").err
     )
-    assert zkboot("backups", "--set", f"aws.bucket={BUCKET}", cluster="gone").code == 0
+    assert run_zkboot_cli("backups", "--set", f"aws.bucket={BUCKET}", cluster="gone").code == 0
 
 
-def test_a_launch_that_aws_refuses_ends_the_wait(region: Account, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_launch_that_aws_refuses_ends_the_wait(region: StackRegion, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(rollout_wait, "LAUNCH_REFUSAL_GRACE_SECONDS", 0)
-    typed = zkboot("status", "--wait", "--timeout", "1m")
+    typed = run_zkboot_cli("status", "--wait", "--timeout", "1m")
     assert typed.code == 1 and "AWS refuses to launch an instance: " in typed.err and "capacity" in typed.err
 
 
-def test_many_clusters_need_the_calls_of_one_and_old_metrics_are_unknown(region: Account) -> None:
+def test_many_clusters_need_the_calls_of_one_and_old_metrics_are_unknown(region: StackRegion) -> None:
     def listed() -> tuple[dict[str, str], int]:
         before = region.gateway.calls.total()
-        found = checked(zkboot("clusters", "--json", cluster="").out, "cluster")
+        found = parse_and_validate(run_zkboot_cli("clusters", "--json", cluster="").out, "cluster")
         return {one["cluster"]: one["health"] for one in found}, region.gateway.calls.total() - before
 
     _, calls = listed()
@@ -62,7 +62,7 @@ def test_many_clusters_need_the_calls_of_one_and_old_metrics_are_unknown(region:
         data = [{"MetricName": metric, "Value": value, **of} for metric, value in metrics.items()]
         region.client("cloudwatch").put_metric_data(Namespace="zkboot", MetricData=data)
     assert listed() == ({"a": "degraded", "b": "unknown", "c": "down", "d": "halted", CLUSTER: "unknown"}, calls)
-    assert zkboot("clusters", cluster="").out.splitlines()[1].split() == [
+    assert run_zkboot_cli("clusters", cluster="").out.splitlines()[1].split() == [
         "a",
         "degraded",
         "0",
@@ -76,16 +76,16 @@ def test_many_clusters_need_the_calls_of_one_and_old_metrics_are_unknown(region:
     ]
 
 
-def test_logs_collect_garbage_because_they_may_be_followed_for_days(region: Account) -> None:
+def test_logs_collect_garbage_because_they_may_be_followed_for_days(region: StackRegion) -> None:
     gc.disable()
     try:
-        assert zkboot("logs").code == 0 and gc.isenabled()
+        assert run_zkboot_cli("logs").code == 0 and gc.isenabled()
     finally:
         gc.unfreeze()
         gc.enable()
 
 
-def test_an_image_is_named_with_its_versions(region: Account) -> None:
+def test_an_image_is_named_with_its_versions(region: StackRegion) -> None:
     ec2, versions = region.client("ec2"), {"version": "0.8.0", "zookeeper": "3.9.7", "java": "21"}
     image = ec2.register_image(Name="zkboot")["ImageId"]
     ec2.create_tags(Resources=[image], Tags=[{"Key": f"zkboot:{key}", "Value": value} for key, value in versions.items()])

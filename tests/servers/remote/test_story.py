@@ -8,10 +8,18 @@ from typing import Any
 import pytest
 
 from tests.lab import ensemble
-from tests.lab.faults import Fault, deny, disruption
+from tests.lab.faults import Fault, deny, zone_disruption
 from tests.lab.group import Group
-from tests.lab.laptop import CLUSTER, LOG_GROUP, Agents, Typed, account, shipped_metrics, zkboot
-from tests.lab.schema import checked
+from tests.lab.laptop import (
+    CLUSTER,
+    LOG_GROUP,
+    CliResult,
+    SsmAgents,
+    open_stack_region,
+    run_zkboot_cli,
+    ship_metrics_to_log_group,
+)
+from tests.lab.schema import parse_and_validate
 from tests.lab.settings import NO_AUTO_RESTORE
 from zkboot.aws.session import get_shared_clients
 from zkboot.cli import request_sender
@@ -25,7 +33,7 @@ ODD = """/it's "a" $(touch b) `c`; {{ d }} é"""
 @pytest.fixture(scope="module")
 def zk() -> Iterator[Group]:
     settings = {"aws": {"log_group": LOG_GROUP}, "timing": {"recover_interval": 3}, **NO_AUTO_RESTORE}
-    with account() as region, shipped_metrics(region) as journal:
+    with open_stack_region() as region, ship_metrics_to_log_group(region) as journal:
         zk = region.cluster(3, settings=settings, environment=lambda index: {"ZKBOOT_LAB_JOURNAL": journal})
         waited = done("status", "--wait", "--timeout", "5m").out
         assert "launch" in waited and "healthy: 3 of 3 instances are known to serve; 1 more may fail" in waited
@@ -35,12 +43,12 @@ def zk() -> Iterator[Group]:
 
 
 @pytest.fixture(autouse=True)
-def agents(zk: Group, monkeypatch: pytest.MonkeyPatch) -> Agents:
-    return Agents(zk.region, monkeypatch)
+def agents(zk: Group, monkeypatch: pytest.MonkeyPatch) -> SsmAgents:
+    return SsmAgents(zk.region, monkeypatch)
 
 
-def done(*argv: str) -> Typed:
-    typed = zkboot(*argv)
+def done(*argv: str) -> CliResult:
+    typed = run_zkboot_cli(*argv)
     print(f"$ zkboot {' '.join(argv)}\n{typed.out}{typed.err}")
     assert typed.code == 0
     return typed
@@ -51,16 +59,16 @@ def client(zk: Group) -> Any:
 
 
 @pytest.mark.long
-def test_a_voter_that_is_down_fails_the_check(zk: Group, agents: Agents) -> None:
-    (told,) = checked(done("status", "--check", "--json").out, "overview")
+def test_a_voter_that_is_down_fails_the_check(zk: Group, agents: SsmAgents) -> None:
+    (told,) = parse_and_validate(done("status", "--check", "--json").out, "overview")
     leader = zk.leader().instance_id
     assert [one["instance"] for one in told["members"] if one["server"] == "leads"] == [leader]
     done("pause", "--for", "10m")
     zk.followers()[0].kill_server()
-    zk.wait_until(lambda: "degraded: 2 of 3" in zkboot("status").out, "the metrics tell of the dead server")
-    assert zkboot("status", "--check").code == 3 and agents.sent == []
-    live = zkboot("status", "--check", "--json", "--instance", leader)
-    assert (live.code, checked(live.out, "status")[0]["tolerance"]) == (3, 0)
+    zk.wait_until(lambda: "degraded: 2 of 3" in run_zkboot_cli("status").out, "the metrics tell of the dead server")
+    assert run_zkboot_cli("status", "--check").code == 3 and agents.sent == []
+    live = run_zkboot_cli("status", "--check", "--json", "--instance", leader)
+    assert (live.code, parse_and_validate(live.out, "status")[0]["tolerance"]) == (3, 0)
     done("resume")
     done("status", "--wait", "--timeout", "5m")
 
@@ -77,51 +85,51 @@ def test_what_a_policy_allows(zk: Group, role: str, allowed: list[str], denied: 
         zk.region.gateway.refused.clear()
         for line in allowed:
             done(*line.split())
-        assert zkboot("clusters", cluster="").code == 0 and zk.region.gateway.refused == []
+        assert run_zkboot_cli("clusters", cluster="").code == 0 and zk.region.gateway.refused == []
         for line in denied:
-            assert "your credentials need this permission" in zkboot(*line.split()).err, line
+            assert "your credentials need this permission" in run_zkboot_cli(*line.split()).err, line
 
 
-def test_commands_work_while_a_zone_and_the_logs_are_away(zk: Group, agents: Agents, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_commands_work_while_a_zone_and_the_logs_are_away(zk: Group, agents: SsmAgents, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("zkboot.aws.session.MAX_ATTEMPTS", 1)
     get_shared_clients.cache_clear()
     away = min(machine.instance_id for machine in zk.living)
-    with zk.region.gateway.add(Fault(disruption([away]), calls="ec2:DescribeInstances")):
+    with zk.region.gateway.add(Fault(zone_disruption([away]), calls="ec2:DescribeInstances")):
         assert "healthy: 3 of 3" in done("status").out
-        assert "some versions are unknown" in zkboot("clusters", cluster="").err
+        assert "some versions are unknown" in run_zkboot_cli("clusters", cluster="").err
         with zk.region.throttle(calls="logs:FilterLogEvents"):
-            assert "some facts are missing: logs:FilterLogEvents" in zkboot("status").out
+            assert "some facts are missing: logs:FilterLogEvents" in run_zkboot_cli("status").out
             done("config")
             assert agents.sent[-1][0] != away
             assert done("config", "--instance", away).err.count("unknown") == 0, "a named member needs neither"
     get_shared_clients.cache_clear()
 
 
-def test_without_the_agent_it_says_what_to_type(agents: Agents) -> None:
+def test_without_the_agent_it_says_what_to_type(agents: SsmAgents) -> None:
     agents.running = False
-    typed = zkboot("restore", "--path", "/a b", "--before", "0x5")
+    typed = run_zkboot_cli("restore", "--path", "/a b", "--before", "0x5")
     assert typed.code == 1 and typed.err.endswith("and type: sudo zkboot restore --path '/a b' --before 0x5\n")
 
 
 def test_a_znode_comes_back_only_as_it_was_confirmed(zk: Group, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with client(zk) as session:
         session.create(f"{ODD}/limit", b"100", makepath=True)
-        assert checked(done("backup", "--json").out, "message")
+        assert parse_and_validate(done("backup", "--json").out, "message")
         after = hex(session.create("/mark", include_data=True)[1].czxid)
         session.delete(f"{ODD}/limit")
-        assert checked(done("backups", "--json").out, "backup")
-        assert checked(done("prune", "--dry-run", "--json").out, "retention")
-        assert checked(done("history", ODD, "--since", "1h ago", "--json").out, "event")
-        assert checked(done("show", ODD, "--before", after, "--json").out, "znode")[0]["children"] == ["limit"]
-        assert checked(done("top", "--since", "1h ago", "--json").out, "top")[0]["largest"]
+        assert parse_and_validate(done("backups", "--json").out, "backup")
+        assert parse_and_validate(done("prune", "--dry-run", "--json").out, "retention")
+        assert parse_and_validate(done("history", ODD, "--since", "1h ago", "--json").out, "event")
+        assert parse_and_validate(done("show", ODD, "--before", after, "--json").out, "znode")[0]["children"] == ["limit"]
+        assert parse_and_validate(done("top", "--since", "1h ago", "--json").out, "top")[0]["largest"]
         done("restore", "--before", after, "--to", f"{tmp_path}/data")
         assert any(tmp_path.glob("data/version-2/snapshot.*"))
         back = ("restore", "--path", ODD, "--before", after, "--delete-newer")
-        unconfirmed = zkboot(*back, "--json")
-        assert (unconfirmed.code, checked(unconfirmed.out, "difference")[0]["create"]) == (2, [f"{ODD}/limit"])
+        unconfirmed = run_zkboot_cli(*back, "--json")
+        assert (unconfirmed.code, parse_and_validate(unconfirmed.out, "difference")[0]["create"]) == (2, [f"{ODD}/limit"])
         with monkeypatch.context() as meanwhile:
             meanwhile.setattr(request_sender, "confirm_with_cluster_name", lambda *_: session.create(f"{ODD}/new"))
-            assert "the effect is no longer the one that you have confirmed" in zkboot(*back).err
+            assert "the effect is no longer the one that you have confirmed" in run_zkboot_cli(*back).err
         assert session.get_children(ODD) == ["new"]
         done(*back, *CONFIRM)
         assert session.get_children(ODD) == ["limit"]
@@ -135,13 +143,13 @@ def test_a_restore_goes_to_the_transaction_that_was_shown(zk: Group, monkeypatch
         assert zk.leader().zkboot("backup").returncode == 0
 
     write_and_back_up("/shown")
-    first = zkboot("backups", "--json").out
+    first = run_zkboot_cli("backups", "--json").out
     write_and_back_up("/too")
-    name = max(one["name"] for one in checked(first, "backup"))
+    name = max(one["name"] for one in parse_and_validate(first, "backup"))
     assert "At least " in (said := done("restore", name, "--dry-run").out) and "the ensemble, and all sessions end" in said
     monkeypatch.setattr(request_sender, "confirm_with_cluster_name", lambda *_: pytest.fail("it asks, and refuses afterwards"))
     for command in ("restore", "reseed"):
-        assert "add --replace-live" in zkboot(command).err
+        assert "add --replace-live" in run_zkboot_cli(command).err
     monkeypatch.setattr(request_sender, "confirm_with_cluster_name", lambda *_: write_and_back_up("/later"))
     done("restore", "--replace-live")
     done("status", "--wait", "--timeout", "5m")
@@ -149,7 +157,7 @@ def test_a_restore_goes_to_the_transaction_that_was_shown(zk: Group, monkeypatch
         assert session.exists("/shown") and not session.exists("/later")
 
 
-def test_a_halt_ends_the_wait_and_is_answered_once(zk: Group, agents: Agents, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_halt_ends_the_wait_and_is_answered_once(zk: Group, agents: SsmAgents, monkeypatch: pytest.MonkeyPatch) -> None:
     """The last write is only in what the members send when they shut down."""
     assert zk.leader().zkboot("backup").returncode == 0
     old = zk.living
@@ -161,9 +169,9 @@ def test_a_halt_ends_the_wait_and_is_answered_once(zk: Group, agents: Agents, mo
         session.create("/kept")
     for machine in old:
         zk.region.terminate(machine)
-    assert zkboot("status").code != 0, "their last metrics are still fresh"
-    halted = zkboot("status", "--wait", "--timeout", "5m")
-    assert halted.code == 4 and "loses no write" in halted.err, "\n".join([halted.err, *(one.last_words() for one in old)])
+    assert run_zkboot_cli("status").code != 0, "their last metrics are still fresh"
+    halted = run_zkboot_cli("status", "--wait", "--timeout", "5m")
+    assert halted.code == 4 and "loses no write" in halted.err, "\n".join([halted.err, *(one.log_excerpt() for one in old)])
     assert f"`zkboot restore --cluster {CLUSTER}" in halted.err
     monkeypatch.setattr(request_sender, "confirm_with_cluster_name", lambda *_: zk.region.lose_answer("ssm:SendCommand"))
     assert "No write is lost" in done("restore", *CONFIRM).err and agents.sent[-1] == agents.sent[-2]

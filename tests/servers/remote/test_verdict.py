@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
-from tests.lab.schema import checked
-from tests.lab.situation import DATA, IDENTITY, RECORD
+from tests.lab.sample_cycle import DATA, IDENTITY, RECORD
+from tests.lab.schema import parse_and_validate
 from zkboot.cli import remote_status_output
 from zkboot.cli.command_hints import HintRewriter
 from zkboot.errors import UnknownFact, UsageError, ZkbootError
@@ -121,7 +121,7 @@ CASES = {
 @pytest.mark.parametrize("case", CASES)
 def test_health_and_end_of_a_wait(case: str) -> None:
     facts, health, awaited, obstacle = CASES[case]
-    assert checked(remote_status_output.format_status_json(facts), "overview")[0]["health"] == health
+    assert parse_and_validate(remote_status_output.format_status_json(facts), "overview")[0]["health"] == health
     assert remote_status_output.format_status_text(facts).splitlines()[-1].startswith(f"{health}: ")
     for wanted, found in (
         (awaited, cluster_health.list_unmet_wait_conditions(facts)),

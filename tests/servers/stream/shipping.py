@@ -5,15 +5,15 @@ from contextlib import contextmanager
 from threading import Event, Thread
 
 from tests.lab.servers import Machine
-from tests.lab.stream import BACKUPS, Bucket
+from tests.lab.stream import BACKUPS_PREFIX, MemoryBucket
 from zkboot.settings.keys import Backup
 from zkboot.stream import log_shipping
 
 
-class Segments:
+class ShipperBucket:
     """An adapter that lets a shipper upload to a bucket in memory."""
 
-    def __init__(self, bucket: Bucket) -> None:
+    def __init__(self, bucket: MemoryBucket) -> None:
         self.bucket = "memory"
         self.put = bucket.put
         self._bucket = bucket
@@ -23,14 +23,14 @@ class Segments:
 
 
 @contextmanager
-def shipping(bucket: Bucket, members: list[Machine]) -> Iterator[list[str]]:
+def ship_in_background(bucket: MemoryBucket, members: list[Machine]) -> Iterator[list[str]]:
     """Run the shipper of each member repeatedly inside this block. Yield the list of their log lines."""
-    said: list[str] = []
+    messages: list[str] = []
     stop = Event()
-    settings = [machine.settings._replace(backup=Backup(prefix=BACKUPS)) for machine in members]
-    shippers = [(each, log_shipping.LogShipper(Segments(bucket), each, said.append)) for each in settings]
+    settings = [machine.settings._replace(backup=Backup(prefix=BACKUPS_PREFIX)) for machine in members]
+    shippers = [(each, log_shipping.LogShipper(ShipperBucket(bucket), each, messages.append)) for each in settings]
 
-    def turns() -> None:
+    def ship_until_stopped() -> None:
         while True:
             last = stop.wait(0.2)
             for each, shipper in shippers:
@@ -39,10 +39,10 @@ def shipping(bucket: Bucket, members: list[Machine]) -> Iterator[list[str]]:
             if last:
                 return
 
-    thread = Thread(target=turns)
+    thread = Thread(target=ship_until_stopped)
     thread.start()
     try:
-        yield said
+        yield messages
     finally:
         stop.set()
         thread.join()

@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab.servers import IDENTITY, Machine, machines, wait_for
-from tests.lab.stream import STREAMS, Bucket
+from tests.lab.servers import IDENTITY, Machine, open_machines, wait_for
+from tests.lab.stream import STREAMS_PREFIX, MemoryBucket
 from tests.servers.backup.ensemble import client
-from tests.servers.stream.shipping import shipping
+from tests.servers.stream.shipping import ship_in_background
 from zkboot.model import Mode
 from zkboot.stream import segments
 from zkboot.stream.replay import Stream
@@ -21,10 +21,10 @@ SESSION = 60  # seconds: the end of the dead leader's session would be a write o
 CREATED = re.compile(rb"/([a-z]+-[0-9]{10})")
 
 
-def streamed(bucket: Bucket, *servers: int) -> set[str] | None:
+def streamed(bucket: MemoryBucket, *servers: int) -> set[str] | None:
     """Return the znodes that the stream creates, by the segments of these servers alone. None if it has a gap."""
-    listing = bucket.list(STREAMS).objects.items()
-    found = [s for s in segments.parse_segment_keys(listing, STREAMS, IDENTITY.cluster_id) if s.server_id in servers]
+    listing = bucket.list(STREAMS_PREFIX).objects.items()
+    found = [s for s in segments.parse_segment_keys(listing, STREAMS_PREFIX, IDENTITY.cluster_id) if s.server_id in servers]
     stream = Stream(bucket, found)
     end = stream.segments[-1].last_zxid
     way = stream.find_spans_between(0, end)
@@ -56,8 +56,8 @@ def die_with_proposals(leader: Machine, others: list[Machine]) -> None:
 
 
 def test_the_stream_is_the_ensembles_history(tmp_path: Path) -> None:
-    bucket = Bucket()
-    with machines(tmp_path, 3, max_session_timeout=SESSION * 1000) as members, shipping(bucket, members) as said:
+    bucket = MemoryBucket()
+    with open_machines(tmp_path, 3, max_session_timeout=SESSION * 1000) as members, ship_in_background(bucket, members) as said:
         first = members[0]
         first.create()
         for machine in members[1:]:

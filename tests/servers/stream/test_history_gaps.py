@@ -5,8 +5,8 @@ from typing import NamedTuple
 
 import pytest
 
-from tests.lab.servers import IDENTITY, machines
-from tests.lab.stream import STREAMS, Bucket, back_up, records, repository, ship
+from tests.lab.servers import IDENTITY, open_machines
+from tests.lab.stream import STREAMS_PREFIX, MemoryBucket, back_up_data_dir, make_repository, read_log_entries, upload_segments
 from tests.servers.backup.ensemble import client
 from zkboot.__main__ import main
 from zkboot.backup.manifest import Manifest
@@ -20,7 +20,7 @@ from zkboot.zookeeper.file_formats import data_files
 class Past(NamedTuple):
     """Two backups of a real server, its log, and the zxid at which each step of the story was done."""
 
-    bucket: Bucket
+    bucket: MemoryBucket
     first: Manifest
     second: Manifest
     log: list[data_files.LogEntry]
@@ -30,16 +30,16 @@ class Past(NamedTuple):
         self, path: str, streamed: Sequence[tuple[int, int]], since: point_in_time.RestorePoint = point_in_time.LATEST
     ) -> history_reader.ZnodeHistory:
         """The history of a path, if the stream has only the transactions after and up to these zxids."""
-        self.bucket.delete_all([key for key in self.bucket.objects if key.startswith(STREAMS)])
+        self.bucket.delete_all([key for key in self.bucket.objects if key.startswith(STREAMS_PREFIX)])
         for after, last in streamed:
-            ship(self.bucket, [record for record in self.log if after < record.zxid <= last], after)
-        return history_reader.read_znode_history(repository(self.bucket), IDENTITY.cluster_id, path, False, since)
+            upload_segments(self.bucket, [record for record in self.log if after < record.zxid <= last], after)
+        return history_reader.read_znode_history(make_repository(self.bucket), IDENTITY.cluster_id, path, False, since)
 
 
 @pytest.fixture(scope="module")
 def story(tmp_path_factory: pytest.TempPathFactory) -> Past:
-    bucket, zxids = Bucket(), {}
-    with machines(tmp_path_factory.mktemp("gaps"), 1) as (machine,):
+    bucket, zxids = MemoryBucket(), {}
+    with open_machines(tmp_path_factory.mktemp("gaps"), 1) as (machine,):
         machine.create()
         with client(machine) as zk:
 
@@ -50,15 +50,15 @@ def story(tmp_path_factory: pytest.TempPathFactory) -> Past:
 
             zk.create("/kept")
             zk.create("/doomed")
-            first = back_up(bucket, machine.data)
+            first = back_up_data_dir(bucket, machine.data)
             come_and_go("early")
             zk.delete("/doomed")
             come_and_go("middle")
             come_and_go("late")
-            second = back_up(bucket, machine.data)
+            second = back_up_data_dir(bucket, machine.data)
             come_and_go("after")
             come_and_go("last")
-        return Past(bucket, first, second, records(machine.data), zxids)
+        return Past(bucket, first, second, read_log_entries(machine.data), zxids)
 
 
 def kinds(told: history_reader.ZnodeHistory) -> list[str]:
@@ -116,7 +116,9 @@ def test_backups_that_have_outlived_their_stream_are_named_and_read_on_request(s
 def test_the_exit_code_tells_unknown_from_absent(
     story: Past, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr("zkboot.cli.restore_command._past", lambda options: (None, repository(story.bucket), IDENTITY.cluster_id))
+    monkeypatch.setattr(
+        "zkboot.cli.restore_command._past", lambda options: (None, make_repository(story.bucket), IDENTITY.cluster_id)
+    )
     show = ["show", "/middle", "--before", hex(story.zxids["middle"] - 1)]
     story.read("/", [(story.first.last, story.zxids["last"])])
     assert (main(["history", "/never"]), main(show)) == (EXIT_FAILED, EXIT_DONE)

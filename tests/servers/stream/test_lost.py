@@ -7,35 +7,37 @@ import pytest
 from tests.lab.group import Group
 from tests.lab.ledger import Ledger
 from tests.lab.region import Region
-from tests.lab.restores import back_up
-from tests.lab.story import LONG, Orders, every_write_kept, record
-from tests.lab.streamed import STREAM, kept, lost
+from tests.lab.restores import ensure_current_backup
+from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, StepFaults, assert_no_write_lost, read_cluster_record
+from tests.lab.stream_checks import WITH_STREAM, measure_loss_after_power_cut, streamed_write_numbers
 
 pytestmark = pytest.mark.slow
 
 
 def test_three_voters_lose_less_than_four_seconds(region: Region) -> None:
-    zk = region.group(3, settings=STREAM)
+    zk = region.group(3, settings=WITH_STREAM)
     zk.wait_serving(3)
-    assert lost(zk, 3) < 4
+    assert measure_loss_after_power_cut(zk, 3) < 4
     assert not region.gateway.refused
 
 
 @pytest.mark.long
 def test_one_voter_loses_less_than_four_seconds(region: Region) -> None:
-    zk = region.group(1, settings=STREAM)
+    zk = region.group(1, settings=WITH_STREAM)
     zk.wait_serving(1)
     (machine,) = zk.living
     machine.stop_at_step("before:put segment:kill", "after:put segment:kill")
-    with every_write_kept(zk) as ledger:
-        zk.wait_until(lambda: len(machine.steps_met) == 2, "zkboot stream was killed before and after it sent a segment")
+    with assert_no_write_lost(zk) as ledger:
+        zk.wait_until(
+            lambda: len(machine.triggered_step_faults) == 2, "zkboot stream was killed before and after it sent a segment"
+        )
         written = max(ledger.numbers)
-        zk.wait_until(lambda: max(kept(zk, ledger), default=0) > written, "it runs again")
+        zk.wait_until(lambda: max(streamed_write_numbers(zk, ledger), default=0) > written, "it runs again")
         with ledger.rest():
             machine.shut_down()
-            assert kept(zk, ledger) >= set(ledger.numbers), "it sent the rest before the server stopped"
+            assert streamed_write_numbers(zk, ledger) >= set(ledger.numbers), "it sent the rest before the server stopped"
             machine.power_on()
-    assert lost(zk, 1) < 4
+    assert measure_loss_after_power_cut(zk, 1) < 4
 
 
 def seconds_lost(ledger: Ledger) -> float:
@@ -52,22 +54,26 @@ def lose_everything(zk: Group, ledger: Ledger) -> None:
             machine.power_cut()
     for machine in machines:
         zk.region.lose(machine)
-    ledger.wait_writing(LONG)
+    ledger.wait_writing(LONG_TIMEOUT_SECONDS)
 
 
 def test_a_seed_sends_its_writes_before_its_first_boot_has_ended(region: Region) -> None:
     """Only the seed's log leads from the former stream to the new generation. Its server serves before zkboot has finished."""
-    zk = region.group(1, environment=Orders({1: "after:start:pause"}))
+    zk = region.group(1, environment=StepFaults({1: "after:start:pause"}))
     zk.wait_serving(1)
-    back_up(zk, zk.leader())
+    ensure_current_backup(zk, zk.leader())
     with Ledger(zk) as ledger:
         ledger.wait_writing()
         region.terminate(zk.leader())
-        zk.wait_until(lambda: any(machine.steps_met for machine in zk.living), "the successor has restored", LONG)
-        ledger.wait_writing(LONG)
+        zk.wait_until(
+            lambda: any(machine.triggered_step_faults for machine in zk.living),
+            "the successor has restored",
+            LONG_TIMEOUT_SECONDS,
+        )
+        ledger.wait_writing(LONG_TIMEOUT_SECONDS)
         written = max(ledger.numbers)
-        zk.wait_until(lambda: written in kept(zk, ledger), "the stream leads into the new generation")
-    assert kept(zk, ledger) >= {number for number in ledger.numbers if number <= written}
+        zk.wait_until(lambda: written in streamed_write_numbers(zk, ledger), "the stream leads into the new generation")
+    assert streamed_write_numbers(zk, ledger) >= {number for number in ledger.numbers if number <= written}
 
 
 @pytest.mark.long
@@ -76,13 +82,13 @@ def test_a_seed_sends_its_writes_before_its_first_boot_has_ended(region: Region)
 def test_a_new_generation_loses_less_than_four_seconds(region: Region, ended: int, seconds: int) -> None:
     zk = region.group(3)
     zk.wait_serving(3)
-    back_up(zk, zk.leader())
+    ensure_current_backup(zk, zk.leader())
     with Ledger(zk) as ledger:
         ledger.wait_writing()
         for machine in [*zk.followers(), zk.leader()][:ended]:
             region.terminate(machine)
-        zk.wait_until(lambda: record(zk)["generation"] > 1, "the next generation begins", LONG)
-        ledger.wait_writing(LONG)
+        zk.wait_until(lambda: read_cluster_record(zk)["generation"] > 1, "the next generation begins", LONG_TIMEOUT_SECONDS)
+        ledger.wait_writing(LONG_TIMEOUT_SECONDS)
         until = ledger.seconds + seconds
         zk.wait_until(lambda: ledger.seconds > until, "the moment of the power cut has come")
         lose_everything(zk, ledger)

@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab.servers import IDENTITY, PASSWORD, Machine, machines
-from tests.lab.stream import BACKUPS, Bucket, back_up, node_backups, records, ship
-from tests.servers.backup.ensemble import client, prove
-from tests.servers.stream.life import ROOT, Life, held
+from tests.lab.servers import IDENTITY, PASSWORD, Machine, open_machines
+from tests.lab.stream import BACKUPS_PREFIX, MemoryBucket, back_up_data_dir, make_node_backups, read_log_entries, upload_segments
+from tests.servers.backup.ensemble import client, write_identity_znode
+from tests.servers.stream.write_history import ROOT, WriteHistory, read_znodes
 from zkboot.backup.repository import BackupRepository
 from zkboot.backup.restore_source import RestoreSource
 from zkboot.model import ClusterIdentity, Configuration, Mode
@@ -23,11 +23,11 @@ FLOOR = 65_536
 
 
 @contextmanager
-def restored(root: Path, bucket: Bucket, source: str, identity: ClusterIdentity) -> Iterator[Machine]:
+def restored(root: Path, bucket: MemoryBucket, source: str, identity: ClusterIdentity) -> Iterator[Machine]:
     """A machine that leads a new generation from this source."""
-    with machines(root, 1) as (machine,):
-        settings = machine.settings._replace(backup=Backup(prefix=BACKUPS, bucket="bucket"))
-        backups = node_backups(bucket, settings)
+    with open_machines(root, 1) as (machine,):
+        settings = machine.settings._replace(backup=Backup(prefix=BACKUPS_PREFIX, bucket="bucket"))
+        backups = make_node_backups(bucket, settings)
         said: list[str] = []
         backups.download_to_quarantine(source, "restore", identity, 1, said.append, lambda: None)
         machine.disk.move_back_from_quarantine("restore")
@@ -43,17 +43,17 @@ def restored(root: Path, bucket: Bucket, source: str, identity: ClusterIdentity)
 @pytest.mark.slow
 def test_lost_twice(tmp_path: Path) -> None:
     """The second loss comes before the new generation has a backup of its own."""
-    bucket, life, second = Bucket(), Life(), ClusterIdentity(IDENTITY.cluster_id, 2)
-    with machines(tmp_path / "first", 1) as (machine,):
+    bucket, life, second = MemoryBucket(), WriteHistory(), ClusterIdentity(IDENTITY.cluster_id, 2)
+    with open_machines(tmp_path / "first", 1) as (machine,):
         machine.create()
-        prove(machine)
+        write_identity_znode(machine)
         with client(machine) as zk:
             zk.create(ROOT)
             life.live(zk, 100)
-            base = back_up(bucket, machine.data)
+            base = back_up_data_dir(bucket, machine.data)
             life.live(zk, 1000)
-        ship(bucket, records(machine.data, base.first), base.first)
-        settings = machine.settings._replace(backup=Backup(prefix=BACKUPS, bucket="bucket"))
+        upload_segments(bucket, read_log_entries(machine.data, base.first), base.first)
+        settings = machine.settings._replace(backup=Backup(prefix=BACKUPS_PREFIX, bucket="bucket"))
     said: list[str] = []
     drill.run_drill(BackupRepository.from_settings(bucket, settings), settings, base, "a test", said.append)
     assert re.search(
@@ -63,17 +63,19 @@ def test_lost_twice(tmp_path: Path) -> None:
     found = search.find_restore_chain(
         BackupRepository.from_settings(bucket, settings), restore_point_parser.parse_restore_point(hex(zxid)), IDENTITY.cluster_id
     )
-    source = str(RestoreSource(BACKUPS, base.name, found.last_zxid))
+    source = str(RestoreSource(BACKUPS_PREFIX, base.name, found.last_zxid))
     with restored(tmp_path / "second", bucket, source, second) as machine:
         life = life.before(zxid)
         with client(machine) as zk:
-            assert held(zk) == life.at(zxid)
+            assert read_znodes(zk) == life.at(zxid)
             life.live(zk, 1000)
-        ship(bucket, records(machine.data, found.last_zxid), found.last_zxid, identity=second)
-    newest = node_backups(bucket, settings).find_newest_restorable(IDENTITY.cluster_id)
+        upload_segments(bucket, read_log_entries(machine.data, found.last_zxid), found.last_zxid, identity=second)
+    newest = make_node_backups(bucket, settings).find_newest_restorable(IDENTITY.cluster_id)
     assert newest and newest.identity == second and newest.age is not None and newest.age < 600
     with (
-        restored(tmp_path / "third", bucket, BACKUPS + newest.source_name, ClusterIdentity(IDENTITY.cluster_id, 3)) as machine,
+        restored(
+            tmp_path / "third", bucket, BACKUPS_PREFIX + newest.source_name, ClusterIdentity(IDENTITY.cluster_id, 3)
+        ) as machine,
         client(machine) as zk,
     ):
-        assert held(zk) == life.at(newest.zxid) and newest.zxid > life.writes[-1].zxid
+        assert read_znodes(zk) == life.at(newest.zxid) and newest.zxid > life.writes[-1].zxid

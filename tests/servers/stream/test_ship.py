@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab.aws import BUCKET, CLUSTER, Node
+from tests.lab.aws import BUCKET, CLUSTER, AwsNode
 from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET
-from tests.lab.servers import IDENTITY, machines
-from tests.servers.backup.ensemble import Place, client, prove
+from tests.lab.servers import IDENTITY, open_machines
+from tests.servers.backup.ensemble import BackupNode, client, write_identity_znode
 from zkboot.aws.backup_bucket import derive_copy_bucket_settings
 from zkboot.aws.segment_bucket import S3SegmentStore
 from zkboot.backup.backup_location import stream_prefix_for
@@ -20,39 +20,39 @@ PREFIX = stream_prefix_for(f"backups/{CLUSTER}/")
 
 
 @pytest.fixture
-def place(aws: Node, tmp_path: Path) -> Iterator[Place]:
-    with machines(tmp_path, 1) as (machine,):
+def place(aws: AwsNode, tmp_path: Path) -> Iterator[BackupNode]:
+    with open_machines(tmp_path, 1) as (machine,):
         machine.create()
-        yield Place(aws, machine)
+        yield BackupNode(aws, machine)
     for key in aws.region.objects(PREFIX):
         aws.region.client("s3").delete_object(Bucket=BUCKET, Key=key)
 
 
-def stored(aws: Node) -> list[segments.Segment]:
+def stored(aws: AwsNode) -> list[segments.Segment]:
     return list(
         segments.parse_segment_keys(((key, 0.0) for key in sorted(aws.region.objects(PREFIX))), PREFIX, IDENTITY.cluster_id)
     )
 
 
-def shipped(aws: Node) -> list[int]:
+def shipped(aws: AwsNode) -> list[int]:
     """Return the transactions in the bucket, in the order of the chain."""
     contents = aws.region.objects(PREFIX)
     chain = segments.select_covering_segments(stored(aws), 0)
     return [record.zxid for segment in chain for record in segments.decode_records(contents[segment.key], segment.key)]
 
 
-def turn(place: Place, shipper: log_shipping.LogShipper) -> None:
+def turn(place: BackupNode, shipper: log_shipping.LogShipper) -> None:
     served = log_shipping.query_voter_status(place.settings)
     assert served is not None
     shipper.ship_committed(served)
 
 
-def logged(place: Place) -> list[int]:
+def logged(place: BackupNode) -> list[int]:
     logs = data_files.list_data_files(f"{place.settings.node.data_dir}/version-2", data_files.LOG_PREFIX)
     return [record.zxid for log in logs for record in txnlog.read_log(log.path, 1 << 20)]
 
 
-def test_every_transaction_is_there_once_and_an_idle_server_says_so(aws: Node, place: Place) -> None:
+def test_every_transaction_is_there_once_and_an_idle_server_says_so(aws: AwsNode, place: BackupNode) -> None:
     shipper = log_shipping.LogShipper(S3SegmentStore(place.settings), place.settings, place.said.append)
     with client(place.machine) as zk:
         zk.create("/a", b"1")
@@ -90,7 +90,7 @@ def test_every_transaction_is_there_once_and_an_idle_server_says_so(aws: Node, p
         *(pytest.param(name, marks=pytest.mark.long) for name in ("aws_silence", "throttle", "deny")),
     ],
 )
-def test_while_s3_is_away_the_log_keeps_the_transactions(aws: Node, place: Place, fault: str) -> None:
+def test_while_s3_is_away_the_log_keeps_the_transactions(aws: AwsNode, place: BackupNode, fault: str) -> None:
     shipper = log_shipping.LogShipper(S3SegmentStore(place.settings), place.settings, place.said.append)
     calls = {"deny": ["s3:PutObject"], "lose_answer": ["s3:PutObject"]}.get(fault, [])
     with client(place.machine) as zk:
@@ -113,10 +113,10 @@ def test_while_s3_is_away_the_log_keeps_the_transactions(aws: Node, place: Place
 
 
 @pytest.mark.slow
-def test_a_long_stream_makes_a_backup_due(place: Place, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_long_stream_makes_a_backup_due(place: BackupNode, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(schedule, "LONG_STREAM_BYTES", 1_000_000)
     shipper = log_shipping.LogShipper(S3SegmentStore(place.settings), place.settings, place.said.append)
-    prove(place.machine)
+    write_identity_znode(place.machine)
     place.typed()
     with client(place.machine) as zk:
         for backups in (1, 2, 2):
@@ -128,7 +128,7 @@ def test_a_long_stream_makes_a_backup_due(place: Place, monkeypatch: pytest.Monk
     place.remove_all()
 
 
-def test_a_second_bucket_gets_the_same(aws: Node, place: Place, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_second_bucket_gets_the_same(aws: AwsNode, place: BackupNode, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """It belongs to another account, and encrypts with a key of its own."""
     credentials = tmp_path / "credentials"
     credentials.write_text(f"[vault]\naws_access_key_id = {ADMIN_KEY}\naws_secret_access_key = {ADMIN_SECRET}\n")

@@ -11,24 +11,24 @@ from tests.lab import ensemble
 from tests.lab.group import Group
 from tests.lab.laptop import CLUSTER
 from tests.lab.manual import code_blocks
+from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS
 from tests.lab.settings import zookeeper_home
-from tests.lab.story import LONG
 
-PASSWORD = "of-the-stores"
+STORE_PASSWORD = "of-the-stores"
 
 
-def secret(zk: Group, name: str) -> str:
+def read_secret(zk: Group, name: str) -> str:
     return zk.region.client("ssm").get_parameter(Name=f"/zkboot/{CLUSTER}/{name}", WithDecryption=True)["Parameter"]["Value"]
 
 
-def fetched(zk: Group, name: str) -> dict[str, object]:
+def fetch_client_options(zk: Group, name: str) -> dict[str, object]:
     """Return the options of a client that uses the certificate file that this SSM parameter holds now."""
-    text = secret(zk, name)
+    text = read_secret(zk, name)
     (file := zk.region.path / f"{hash(text)}.pem").write_text(text)
     return {"use_ssl": True, "ca": str(file), "certfile": str(file), "keyfile": str(file)}
 
 
-def gets_in(zk: Group, options: dict[str, object], address: str = "") -> bool:
+def can_connect(zk: Group, options: dict[str, object], address: str = "") -> bool:
     try:
         with ensemble.client(address or zk.living[0].address, 3, **options) as client:
             return bool(client.exists("/"))
@@ -36,31 +36,34 @@ def gets_in(zk: Group, options: dict[str, object], address: str = "") -> bool:
         return False
 
 
-def in_java(zk: Group, options: dict[str, object], *lines: str) -> str:
+def run_java_client(zk: Group, options: dict[str, object], *lines: str) -> str:
     """Run ZooKeeper's own client with the flags that docs/client-certificates.md names, and return its output."""
     flags = ["client.secure=true", "clientCnxnSocket=org.apache.zookeeper.ClientCnxnSocketNetty"]
     for store in ("keyStore", "trustStore"):
         flags += [f"ssl.{store}.location={options.get(store) or options['certfile']}"]
-        flags += [f"ssl.{store}.password={PASSWORD}"] * (store in options)
+        flags += [f"ssl.{store}.password={STORE_PASSWORD}"] * (store in options)
     java = ["java", "-XX:TieredStopAtLevel=1", "-cp", f"{zookeeper_home()}/lib/*", *(f"-Dzookeeper.{flag}" for flag in flags)]
-    asked, said = [*java, "org.apache.zookeeper.ZooKeeperMain", "-server", zk.living[0].address], "\n".join([*lines, "quit\n"])
-    ended = subprocess.run(asked, input=said, capture_output=True, text=True, timeout=LONG, check=False)
+    command, stdin_text = (
+        [*java, "org.apache.zookeeper.ZooKeeperMain", "-server", zk.living[0].address],
+        "\n".join([*lines, "quit\n"]),
+    )
+    ended = subprocess.run(command, input=stdin_text, capture_output=True, text=True, timeout=LONG_TIMEOUT_SECONDS, check=False)
     return ended.stdout + ended.stderr
 
 
-def passage(page: str, holding: str) -> str:
+def find_manual_block(page: str, holding: str) -> str:
     """Return the code block of the manual's page that contains the text `holding`."""
     blocks = code_blocks((Path(__file__).parents[3] / "docs" / page).read_text())
     (block,) = (block for block in blocks if holding in block)
     return block
 
 
-def as_in_the_manual(page: str, holding: str, folder: Path) -> None:
+def run_manual_block(page: str, holding: str, folder: Path) -> None:
     """Run the block of commands that has this text."""
-    typed(passage(page, holding), folder)
+    run_shell_commands(find_manual_block(page, holding), folder)
 
 
-def typed(commands: str, folder: Path) -> None:
+def run_shell_commands(commands: str, folder: Path) -> None:
     """Run commands without a terminal. Each question gets the password as its answer."""
-    environment, answers = os.environ | {"STORE_PASSWORD": PASSWORD}, f"{PASSWORD}\n".encode() * 3
+    environment, answers = os.environ | {"STORE_PASSWORD": STORE_PASSWORD}, f"{STORE_PASSWORD}\n".encode() * 3
     subprocess.run(["sh", "-ec", commands], cwd=folder, env=environment, input=answers, check=True, start_new_session=True)

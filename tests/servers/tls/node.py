@@ -11,11 +11,11 @@ from zkboot.model import ClusterScope, LocalNode
 from zkboot.settings.keys import Aws, Node, Settings, Zookeeper
 from zkboot.tls.node_tls import NodeTlsManager
 
-DAY = 86_400
+DAY_SECONDS = 86_400
 NOW = 1_800_000_000.0
 
 
-class Ssm:
+class FakeSsm:
     """The parameters by name. While SSM is away, every call fails."""
 
     def __init__(self) -> None:
@@ -34,10 +34,10 @@ class Ssm:
         return self.held.setdefault(name, value) == value
 
 
-class Machine:
+class TlsNode:
     """One node with its files and its clock."""
 
-    def __init__(self, root: Path, ssm: Ssm, address: str, cluster: str = "orders", **zookeeper: Any) -> None:
+    def __init__(self, root: Path, ssm: FakeSsm, address: str, cluster: str = "orders", **zookeeper: Any) -> None:
         self.time = NOW
         self.conf = root / address
         node = Node(conf_dir=str(self.conf), run_dir=str(root / f"run-{address}"))
@@ -58,4 +58,4 @@ class Machine:
     @property
     def days(self) -> float:
         """The days until the certificate expires."""
-        return (self.certificate.not_valid_after_utc.timestamp() - self.time) / DAY
+        return (self.certificate.not_valid_after_utc.timestamp() - self.time) / DAY_SECONDS

@@ -15,12 +15,20 @@ from kazoo.security import make_acl
 
 from tests.lab import ensemble
 from tests.lab.group import Group
-from tests.lab.laptop import CLUSTER, Agents, account, zkboot
+from tests.lab.laptop import CLUSTER, SsmAgents, open_stack_region, run_zkboot_cli
 from tests.lab.region import BUCKET
-from tests.lab.settings import PATIENT, merged
-from tests.lab.story import LONG
-from tests.lab.tls import CONFIRM, done
-from tests.servers.tls.clients import as_in_the_manual, fetched, gets_in, in_java, passage, secret, typed
+from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS
+from tests.lab.settings import LONG_TIMEOUTS, deep_merge
+from tests.lab.tls import CONFIRM, run_zkboot_ok
+from tests.servers.tls.clients import (
+    can_connect,
+    fetch_client_options,
+    find_manual_block,
+    read_secret,
+    run_java_client,
+    run_manual_block,
+    run_shell_commands,
+)
 from zkboot.errors import UsageError
 from zkboot.tls import authority, external_ca
 
@@ -104,11 +112,11 @@ KEYTOOL = "keytool -importcert -noprompt -file ca.crt -keystore given -storepass
 )
 def test_each_form_is_read_or_its_refusal_converts_it(tmp_path: Path, making: str, form: str) -> None:
     ca, path = made(tmp_path, "ca", "/O=Acme/CN=Root", CA, more=("-set_serial", "0")), tmp_path / "given"
-    typed(making, tmp_path)
+    run_shell_commands(making, tmp_path)
     if form:
         with pytest.raises(UsageError, match=form) as refused:
             external_ca.read_ca_certificate(str(path), "orders", time.time())
-        typed(refused.value.next_step.removeprefix("convert it: "), tmp_path)
+        run_shell_commands(refused.value.next_step.removeprefix("convert it: "), tmp_path)
         path = tmp_path / "ca.pem"
     assert authority.certificate_to_pem(external_ca.read_ca_certificate(str(path), "orders", time.time())) == ca.read_text()
 
@@ -124,8 +132,8 @@ def test_the_operator_chooses_from_a_bundle(tmp_path: Path) -> None:
 
 def joined(zk: Group, folder: Path, name: str = "acme") -> dict[str, object]:
     """The options of a client whose app.key and app.crt are joined as the manual says."""
-    (folder / "acme.pem").write_text(secret(zk, f"clients/{name}"))
-    as_in_the_manual("company-ca.md", "storeutl", folder)
+    (folder / "acme.pem").write_text(read_secret(zk, f"clients/{name}"))
+    run_manual_block("company-ca.md", "storeutl", folder)
     file = str(shutil.copy(folder / "client.pem", folder / f"{time.time_ns()}.pem"))
     return {"use_ssl": True, "ca": file, "certfile": file, "keyfile": file}
 
@@ -138,7 +146,7 @@ def test_kazoo_and_java_get_in_with_what_companies_hand_out(tmp_path: Path, monk
         made(tmp_path, name, f"/O=Äcme/CN={name}", CA, key=key)
     for name in ("below", "only"):
         made(tmp_path, name, f"/O=Acme/CN={name}", CA, "root")
-    convert = passage("company-ca.md", "app.p7b").splitlines()
+    convert = find_manual_block("company-ca.md", "app.p7b").splitlines()
     store = f"openssl pkcs12 -export -in own.crt -inkey own.key -certfile below.crt {KEPT}"
     jks = "keytool -importkeystore -srckeystore own.p12 -destkeystore app.jks -deststoretype JKS"
     cases = [  # the CA of --ca, the one that signs, the client's key, and how app.key and app.crt come about
@@ -153,22 +161,24 @@ def test_kazoo_and_java_get_in_with_what_companies_hand_out(tmp_path: Path, monk
         ("root", "below", rsa, f"{store} -legacy > app.p12; {convert[3]}"),
         ("root", "below", rsa, f"{store} > own.p12; {jks}", "rm app.p12", *convert[2:]),
     ]
-    with account() as region:
-        Agents(region, monkeypatch)
-        zk = region.cluster(1, settings=merged(PATIENT, {"zookeeper": {"tls": "required"}}))
-        zk.wait_until(lambda: zk.in_service(1), "it serves", LONG)
+    with open_stack_region() as region:
+        SsmAgents(region, monkeypatch)
+        zk = region.cluster(1, settings=deep_merge(LONG_TIMEOUTS, {"zookeeper": {"tls": "required"}}))
+        zk.wait_until(lambda: zk.in_service(1), "it serves", LONG_TIMEOUT_SECONDS)
         locked_out = []
         for name, by, key, *commands in cases:
-            done("client", "issue", name, "--ca", str(tmp_path / f"{name}.crt"))
+            run_zkboot_ok("client", "issue", name, "--ca", str(tmp_path / f"{name}.crt"))
             made(tmp_path, "own", "/O=Acme/CN=billing", (*CLIENT, "authorityKeyIdentifier=keyid,issuer:always"), by, key)
             for command in ("cp own.key app.key", *commands):
-                typed(command, tmp_path)
+                run_shell_commands(command, tmp_path)
             app = joined(zk, tmp_path, name)
-            zk.wait_until(lambda app=app: gets_in(zk, app), f"kazoo gets in after {commands}", 40)
-            as_in_the_manual("client-certificates.md", "keystore.p12", tmp_path)
+            zk.wait_until(lambda app=app: can_connect(zk, app), f"kazoo gets in after {commands}", 40)
+            run_manual_block("client-certificates.md", "keystore.p12", tmp_path)
             stores = {"keyStore": tmp_path / "keystore.p12", "trustStore": tmp_path / "truststore.p12"}
-            locked_out += [(name, commands, *files) for files in (app, stores) if "zookeeper]" not in in_java(zk, files, "ls /")]
-            done("client", "revoke", name, *CONFIRM)  # only the next case's CA may let it in
+            locked_out += [
+                (name, commands, *files) for files in (app, stores) if "zookeeper]" not in run_java_client(zk, files, "ls /")
+            ]
+            run_zkboot_ok("client", "revoke", name, *CONFIRM)  # only the next case's CA may let it in
     assert not locked_out
 
 
@@ -185,37 +195,37 @@ def test_its_clients_get_in_under_their_own_names_until_it_is_revoked(tmp_path: 
         own.write_text(own.read_text() + between.read_text() * (by == "between"))
         return joined(zk, tmp_path)
 
-    with account() as region:
-        Agents(region, monkeypatch)
-        zk = region.cluster(1, settings=merged(PATIENT, {"zookeeper": {"tls": "required"}}))
-        zk.wait_until(lambda: zk.in_service(1), "it serves", LONG)
-        done("client", "issue", "kafka")
-        done("client", "issue", "acme", "--ca", str(root))
-        app, first = client("/O=Acme/CN=billing"), secret(zk, "clients/acme")
-        zk.wait_until(lambda: gets_in(zk, app), "the company's certificate gets in", LONG)
+    with open_stack_region() as region:
+        SsmAgents(region, monkeypatch)
+        zk = region.cluster(1, settings=deep_merge(LONG_TIMEOUTS, {"zookeeper": {"tls": "required"}}))
+        zk.wait_until(lambda: zk.in_service(1), "it serves", LONG_TIMEOUT_SECONDS)
+        run_zkboot_ok("client", "issue", "kafka")
+        run_zkboot_ok("client", "issue", "acme", "--ca", str(root))
+        app, first = client("/O=Acme/CN=billing"), read_secret(zk, "clients/acme")
+        zk.wait_until(lambda: can_connect(zk, app), "the company's certificate gets in", LONG_TIMEOUT_SECONDS)
         with ensemble.client(zk.living[0].address, 30, **app) as billing:
             billing.create("/billing", b"its-own", acl=[make_acl("x509", "CN=billing,O=Acme", all=True)])
             billing.create("/members", acl=[make_acl("x509", f"CN=member,O={CLUSTER}", all=True)])
             with pytest.raises(NoAuthError):
                 billing.get("/members")
-        assert "its-own" in in_java(zk, app, "get /billing")
+        assert "its-own" in run_java_client(zk, app, "get /billing")
         with ensemble.client(zk.living[0].address, 30, **client("/CN=super", "root")) as second, pytest.raises(NoAuthError):
             second.get("/billing")
 
-        assert gets_in(zk, client("/CN=x", spelled=(_ASN1Type.T61String, "others")))
+        assert can_connect(zk, client("/CN=x", spelled=(_ASN1Type.T61String, "others")))
         kinds = (_ASN1Type.PrintableString, _ASN1Type.T61String, _ASN1Type.IA5String, _ASN1Type.BMPString)
         spellings = [*((kind, CLUSTER) for kind in kinds), (_ASN1Type.BMPString, CLUSTER.encode().decode("utf-16-be"))]
         refused = {spelled: client("/CN=x", spelled=spelled) for spelled in spellings}
         refused |= {name: client(f"/O={CLUSTER}/CN={name}") for name in ("member", "kafka")}  # type: ignore[misc]
-        assert not [name for name, options in refused.items() if gets_in(zk, options)]
-        assert not gets_in(zk, client("/O=Acme/CN=billing", "other"))
+        assert not [name for name, options in refused.items() if can_connect(zk, options)]
+        assert not can_connect(zk, client("/O=Acme/CN=billing", "other"))
 
         for wrong in (("issue", "acme", "--ca", str(other)), ("issue", "kafka", "--ca", str(root)), ("list", "--ca", str(root))):
-            assert zkboot("client", *wrong).code == 2
+            assert run_zkboot_cli("client", *wrong).code == 2
         region.client("s3").delete_object(Bucket=BUCKET, Key=f"control/{CLUSTER}/clients.json")
         for again in (("--ca", str(root)), ()):
-            done("client", "issue", "acme", *again)
-        assert secret(zk, "clients/acme") == first and gets_in(zk, app)
-        done("client", "revoke", "acme", *CONFIRM)
-        zk.wait_until(lambda: not gets_in(zk, app), "it is refused", LONG)
-        assert gets_in(zk, fetched(zk, "clients/kafka"))
+            run_zkboot_ok("client", "issue", "acme", *again)
+        assert read_secret(zk, "clients/acme") == first and can_connect(zk, app)
+        run_zkboot_ok("client", "revoke", "acme", *CONFIRM)
+        zk.wait_until(lambda: not can_connect(zk, app), "it is refused", LONG_TIMEOUT_SECONDS)
+        assert can_connect(zk, fetch_client_options(zk, "clients/kafka"))

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.servers.tls.node import DAY, NOW, Machine, Ssm
+from tests.servers.tls.node import DAY_SECONDS, NOW, FakeSsm, TlsNode
 from zkboot import files
 from zkboot.model import TlsStage
 from zkboot.operator.ca_rotation import SECONDS_UNTIL_CA_IS_TRUSTED, plan_next_rotation_step
@@ -19,7 +19,7 @@ class Stopped(Exception):
     pass
 
 
-def stopped(node: Machine, level: TlsStage | None, after: int) -> bool:
+def stopped(node: TlsNode, level: TlsStage | None, after: int) -> bool:
     """Let the node prepare its files, and stop it once it has written so many. Returns False if it did not write more."""
     left, write = iter(range(after)), files.write_atomically
 
@@ -37,16 +37,16 @@ def stopped(node: Machine, level: TlsStage | None, after: int) -> bool:
     return False
 
 
-def trusts_itself(node: Machine) -> bool:
+def trusts_itself(node: TlsNode) -> bool:
     """Return whether the node trusts the CA of its own certificate. Otherwise its server could not connect to itself."""
     *_, signer = ca_parameters.PEM_BLOCK_PATTERN.finditer(node.file("node.pem"))
     return signer.group() in node.file("members.pem")
 
 
 def test_a_first_start_goes_on_wherever_it_was_stopped(tmp_path: Path) -> None:
-    ssm = Ssm()
+    ssm = FakeSsm()
     for written in count():
-        node = Machine(tmp_path, ssm, f"10.0.0.{written}")
+        node = TlsNode(tmp_path, ssm, f"10.0.0.{written}")
         if not stopped(node, TlsStage.TLS_ONLY, written):
             break
         assert (
@@ -59,14 +59,14 @@ def test_a_first_start_goes_on_wherever_it_was_stopped(tmp_path: Path) -> None:
 
 def test_a_new_authority_is_never_used_before_it_is_trusted(tmp_path: Path) -> None:
     """The node was off while the CA was new, so it learns to trust it and gets a certificate of it at once."""
-    first, second = (ca_parameters.create_cluster_cas("orders", at) for at in (NOW, NOW + DAY))
+    first, second = (ca_parameters.create_cluster_cas("orders", at) for at in (NOW, NOW + DAY_SECONDS))
     for written in count():
-        ssm = Ssm()
+        ssm = FakeSsm()
         ssm.held["/zkboot/orders/ca"] = ca_parameters.serialize_cas(first)
-        node = Machine(tmp_path, ssm, f"10.0.0.{written}")
+        node = TlsNode(tmp_path, ssm, f"10.0.0.{written}")
         node.tls.prepare_for_stage(TlsStage.TLS_ONLY)
         ssm.held["/zkboot/orders/ca"] = ca_parameters.serialize_cas(ClusterCas(first.cas + second.cas))
-        node.time += 40 * DAY
+        node.time += 40 * DAY_SECONDS
         ended = not stopped(node, None, written)
         assert trusts_itself(node)
         assert node.tls.prepare_for_stage(None) == "" and trusts_itself(node) and node.days == 30

@@ -10,13 +10,13 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab.cache import CACHE
-from tests.lab.laptop import account
-from tests.lab.settings import PATIENT, SMALL_JVM, merged, zookeeper_home
-from tests.lab.story import LONG
-from tests.servers.tls.clients import gets_in, passage
+from tests.lab.cache import CACHE_DIR
+from tests.lab.laptop import open_stack_region
+from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS
+from tests.lab.settings import LONG_TIMEOUTS, SMALL_JVM_FLAGS, deep_merge, zookeeper_home
+from tests.servers.tls.clients import can_connect, find_manual_block
 
-KERBEROS = CACHE / "kerberos"
+KERBEROS = CACHE_DIR / "kerberos"
 REALM = "EXAMPLE.COM"
 CONFIGURATION = """
 [libdefaults]
@@ -70,17 +70,25 @@ class Realm:
                 kdc.terminate()
 
     def _run(self, program: str, *arguments: str) -> None:
-        subprocess.run([KERBEROS / "usr/sbin" / program, *arguments], env=self._environment, check=True, timeout=LONG)
+        subprocess.run(
+            [KERBEROS / "usr/sbin" / program, *arguments], env=self._environment, check=True, timeout=LONG_TIMEOUT_SECONDS
+        )
 
 
 def run_client(realm: Realm, address: str, *commands: str) -> str:
     """The output of ZooKeeper's own client, with the manual's flags and JAAS file."""
-    (realm.folder / "kerberos.conf").write_text(passage("kerberos.md", "kafka.keytab"))
-    flags = [*passage("kerberos.md", "server.principal").split(), f"-Djava.security.krb5.conf={realm.configuration}"]
-    java = ["java", *SMALL_JVM, *flags, "-cp", f"{zookeeper_home()}/lib/*", "org.apache.zookeeper.ZooKeeperMain"]
+    (realm.folder / "kerberos.conf").write_text(find_manual_block("kerberos.md", "kafka.keytab"))
+    flags = [*find_manual_block("kerberos.md", "server.principal").split(), f"-Djava.security.krb5.conf={realm.configuration}"]
+    java = ["java", *SMALL_JVM_FLAGS, *flags, "-cp", f"{zookeeper_home()}/lib/*", "org.apache.zookeeper.ZooKeeperMain"]
     lines = "\n".join([*commands, "quit\n"])
     ended = subprocess.run(
-        [*java, "-server", address], input=lines, cwd=realm.folder, capture_output=True, text=True, timeout=LONG, check=False
+        [*java, "-server", address],
+        input=lines,
+        cwd=realm.folder,
+        capture_output=True,
+        text=True,
+        timeout=LONG_TIMEOUT_SECONDS,
+        check=False,
     )
     return ended.stdout + ended.stderr
 
@@ -91,14 +99,16 @@ def test_a_server_starts_without_the_kdc_and_only_a_living_principal_logs_in(tmp
     realm = Realm(tmp_path)
     realm.add_principal("zookeeper/orders", "zookeeper.keytab")
     realm.add_principal("kafka", "kafka.keytab")
-    (tmp_path / "jaas.conf").write_text(passage("kerberos.md", "isInitiator").replace("/etc/kerberos", str(tmp_path)))
-    sasl, flag = re.findall('"(.*?)"', passage("kerberos.md", "jvm_flags").replace("/etc/kerberos", str(tmp_path)))
-    flags = (*SMALL_JVM, flag, f"-Djava.security.krb5.conf={realm.configuration}")
-    with account() as region:
-        zk = region.cluster(1, settings=merged(PATIENT, {"zookeeper": {"tls": "required", "sasl": sasl, "jvm_flags": flags}}))
-        zk.wait_until(lambda: zk.in_service(1), "it serves, although no KDC answers", LONG)
+    (tmp_path / "jaas.conf").write_text(find_manual_block("kerberos.md", "isInitiator").replace("/etc/kerberos", str(tmp_path)))
+    sasl, flag = re.findall('"(.*?)"', find_manual_block("kerberos.md", "jvm_flags").replace("/etc/kerberos", str(tmp_path)))
+    flags = (*SMALL_JVM_FLAGS, flag, f"-Djava.security.krb5.conf={realm.configuration}")
+    with open_stack_region() as region:
+        zk = region.cluster(
+            1, settings=deep_merge(LONG_TIMEOUTS, {"zookeeper": {"tls": "required", "sasl": sasl, "jvm_flags": flags}})
+        )
+        zk.wait_until(lambda: zk.in_service(1), "it serves, although no KDC answers", LONG_TIMEOUT_SECONDS)
         member = zk.living[0]
-        assert not gets_in(zk, {}) and "WARNING" not in member.zkboot("status").stdout
+        assert not can_connect(zk, {}) and "WARNING" not in member.zkboot("status").stdout
         with realm.running_kdc():
             acl = f"sasl:kafka@{REALM}:cdrwa"
             assert "\nits-own" in run_client(realm, member.address, f"create /kafka its-own {acl}", "get /kafka")

@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 from cryptography import x509
 
-from tests.lab.laptop import Account, account
+from tests.lab.laptop import StackRegion, open_stack_region
 from tests.lab.region import BUCKET, REGION
-from tests.servers.tls.node import Machine, Ssm
+from tests.servers.tls.node import FakeSsm, TlsNode
 from zkboot.aws.s3_store import S3Store
 from zkboot.errors import AccessDenied, UnknownFact, UsageError
 from zkboot.model import TlsStage
@@ -24,23 +24,23 @@ CLUSTERS = count()
 
 
 @pytest.fixture(scope="module")
-def region() -> Iterator[Account]:
-    with account() as found:
+def region() -> Iterator[StackRegion]:
+    with open_stack_region() as found:
         yield found
 
 
 class Cluster:
     """A cluster's bucket and parameters, and members without a server."""
 
-    def __init__(self, region: Account, root: Path, name: str) -> None:
+    def __init__(self, region: StackRegion, root: Path, name: str) -> None:
         self.name, self.region, self.root = name, region, root
         self.settings = Settings(name, Aws(BUCKET, region=REGION))
         self.store: Any = S3Store(self.settings)
         self.members = count(1)
         self.first = self.new_member()
 
-    def new_member(self) -> Machine:
-        member = Machine(self.root, self.store, f"10.0.0.{next(self.members)}", self.name)
+    def new_member(self) -> TlsNode:
+        member = TlsNode(self.root, self.store, f"10.0.0.{next(self.members)}", self.name)
         member.time = time.time()
         member.tls.prepare_for_stage(TlsStage.TLS_ONLY)
         return member
@@ -67,7 +67,7 @@ class Cluster:
         return list(found["cas"]), found["shared"]
 
 
-def trusted(member: Machine) -> list[str]:
+def trusted(member: TlsNode) -> list[str]:
     cas = x509.load_pem_x509_certificates(member.file("everybody.pem").encode())
     return sorted(ca.subject.rfc4514_string().split(",")[0].removeprefix("CN=") for ca in cas)
 
@@ -76,7 +76,7 @@ ONLY_KAFKA = ["CA of kafka", "members"]
 
 
 @pytest.fixture
-def zk(region: Account, tmp_path: Path) -> Cluster:
+def zk(region: StackRegion, tmp_path: Path) -> Cluster:
     cluster = Cluster(region, tmp_path, f"orders-{next(CLUSTERS)}")
     for name in ("kafka", "old"):
         cluster.issue(name)
@@ -178,7 +178,7 @@ def test_without_list_and_ledger_nothing_changes(zk: Cluster, monkeypatch: pytes
             needs_it()
 
 
-def test_the_policies_are_enough(region: Account, tmp_path: Path) -> None:
+def test_the_policies_are_enough(region: StackRegion, tmp_path: Path) -> None:
     zk = Cluster(region, tmp_path, "orders")
     with region.signed_in("viewer"):
         assert [client.name for client in operator.list_certificates(S3Store(zk.settings), zk.name)] == ["shared"]
@@ -191,7 +191,7 @@ def test_the_policies_are_enough(region: Account, tmp_path: Path) -> None:
 
 
 def test_two_writers_of_the_ledger_lose_no_word() -> None:
-    ssm: Any = Ssm()
+    ssm: Any = FakeSsm()
     many = {f"a-long-name-of-an-application-{number}" for number in range(200)}
     for words in (many, {"kafka"}):
         client_ledger.append_entries(ssm, "orders", client_ledger.Ledger(), words)

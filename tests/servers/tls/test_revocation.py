@@ -17,12 +17,20 @@ from kazoo.security import make_acl
 
 from tests.lab import ensemble
 from tests.lab.group import Group
-from tests.lab.laptop import CLUSTER, LOG_GROUP, Agents, Typed, account, shipped_metrics, zkboot
+from tests.lab.laptop import (
+    CLUSTER,
+    LOG_GROUP,
+    CliResult,
+    SsmAgents,
+    open_stack_region,
+    run_zkboot_cli,
+    ship_metrics_to_log_group,
+)
 from tests.lab.machines import Machine
-from tests.lab.settings import PATIENT, merged
-from tests.lab.story import LONG, have_it_look, record
-from tests.lab.tls import CONFIRM, ELECTION_PORT, authorities, done, password, presents
-from tests.servers.tls.clients import fetched, gets_in, passage
+from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, force_full_check, read_cluster_record
+from tests.lab.settings import LONG_TIMEOUTS, deep_merge
+from tests.lab.tls import CONFIRM, ELECTION_PORT, presents_certificate_of, read_authorities, read_super_password, run_zkboot_ok
+from tests.servers.tls.clients import can_connect, fetch_client_options, find_manual_block
 from zkboot.remote import rollout_wait
 from zkboot.tls.ca_parameters import MEMBER_CA_PURPOSE
 
@@ -35,12 +43,12 @@ class Operator(NamedTuple):
     """An operator who follows docs/revoking-access.md and docs/sasl.md."""
 
     zk: Group
-    agents: Agents
+    agents: SsmAgents
 
     def type(self, page: str, marker: str, users: str = "") -> str:
         """Type the manual's block that has this text. `users` is the content of users.txt. Returns what zkboot has printed."""
         printed = ""
-        for command in re.split(r" && |\n", passage(page, marker).strip()):
+        for command in re.split(r" && |\n", find_manual_block(page, marker).strip()):
             words = shlex.split(command.replace(f" --cluster {CLUSTER}", ""))
             if words[:3] == ["aws", "ssm", "put-parameter"]:
                 self.store(words[words.index("--name") + 1], users)
@@ -49,7 +57,7 @@ class Operator(NamedTuple):
             else:
                 assert words[0] == "zkboot", command
                 asks = "restart" in words or "revoke" in words
-                printed += done(*words[1:], *(CONFIRM if asks else ()), *(WAIT[2:] if "--wait" in words else ()))
+                printed += run_zkboot_ok(*words[1:], *(CONFIRM if asks else ()), *(WAIT[2:] if "--wait" in words else ()))
         return printed
 
     def store(self, name: str, value: str) -> None:
@@ -57,23 +65,25 @@ class Operator(NamedTuple):
 
     def apply(self, marker: str) -> None:
         """Do what `terraform apply` does with the manual's settings that have this text."""
-        zookeeper = dict(re.findall(r'(\w+) = "(\w+)"', passage("sasl.md", marker)))
-        self.zk.new_version(merged(self.zk.plan.settings, {"zookeeper": zookeeper}))
+        zookeeper = dict(re.findall(r'(\w+) = "(\w+)"', find_manual_block("sasl.md", marker)))
+        self.zk.new_launch_template_version(deep_merge(self.zk.plan.settings, {"zookeeper": zookeeper}))
         self.zk.refresh()
-        self.zk.wait_until(lambda: self.zk.last_refresh()["Status"] == "Successful", "the refresh is over", LONG)
-        self.zk.wait_until(lambda: self.zk.in_service(1), "only the new member is left", LONG)
+        self.zk.wait_until(lambda: self.zk.last_refresh()["Status"] == "Successful", "the refresh is over", LONG_TIMEOUT_SECONDS)
+        self.zk.wait_until(lambda: self.zk.in_service(1), "only the new member is left", LONG_TIMEOUT_SECONDS)
 
 
 @contextmanager
 def operated_cluster(monkeypatch: pytest.MonkeyPatch, size: int, users: str = "", **zookeeper: str) -> Iterator[Operator]:
-    settings = merged(PATIENT, {"aws": {"log_group": LOG_GROUP}, "timing": {"recover_interval": 3}, "zookeeper": zookeeper})
-    with account() as region, shipped_metrics(region) as journal:
+    settings = deep_merge(
+        LONG_TIMEOUTS, {"aws": {"log_group": LOG_GROUP}, "timing": {"recover_interval": 3}, "zookeeper": zookeeper}
+    )
+    with open_stack_region() as region, ship_metrics_to_log_group(region) as journal:
         if users:
             region.client("ssm").put_parameter(Name=SASL, Value=users, Type="SecureString")
-        agents = Agents(region, monkeypatch)
+        agents = SsmAgents(region, monkeypatch)
         zk = region.cluster(size, settings=settings, environment=lambda index: {"ZKBOOT_LAB_JOURNAL": journal})
-        zk.wait_until(lambda: zk.in_service(size), "all serve", LONG)
-        done(*WAIT)
+        zk.wait_until(lambda: zk.in_service(size), "all serve", LONG_TIMEOUT_SECONDS)
+        run_zkboot_ok(*WAIT)
         yield Operator(zk, agents)
 
 
@@ -82,7 +92,7 @@ def login(name: str, word: str) -> dict[str, Any]:
 
 
 def count_accepting(zk: Group, options: dict[str, object]) -> int:
-    return sum(gets_in(zk, options, member.address) for member in zk.living)
+    return sum(can_connect(zk, options, member.address) for member in zk.living)
 
 
 def gets_answer(client: KazooClient) -> bool:
@@ -114,16 +124,16 @@ def test_a_password_is_changed_and_a_removed_user_is_out_or_the_restart_fails(mo
             kafka.create("/kafka", b"topics", [make_acl("sasl", "kafka", all=True)])
 
         operator.type("sasl.md", "put-parameter --overwrite", "kafka=old\nkafka2=new")
-        _, _, path, entries = passage("sasl.md", "sasl:kafka2").split()
+        _, _, path, entries = find_manual_block("sasl.md", "sasl:kafka2").split()
         with ensemble.client(member.address, 30, **old) as kafka:
             kafka.set_acls(path, [make_acl("sasl", entry.split(":")[1], all=True) for entry in entries.split(",")])
             assert kafka.get(path)[0] == b"topics"
 
         server = member.server_pid
         operator.store(SASL, "kafka2=new\nsolr=Zq7\\hush")
-        refusal = zkboot("restart", *CONFIRM)
+        refusal = run_zkboot_cli("restart", *CONFIRM)
         assert refusal.code and f"line 2 of the parameter {SASL}" in refusal.out + refusal.err
-        assert "restart" not in record(zk) and member.server_pid == server and gets_in(zk, old)
+        assert "restart" not in read_cluster_record(zk) and member.server_pid == server and can_connect(zk, old)
         expect_warning(zk, "line 2 of the parameter")
 
         operator.store(SASL, "kafka2=new")
@@ -131,19 +141,19 @@ def test_a_password_is_changed_and_a_removed_user_is_out_or_the_restart_fails(mo
         operator.type("sasl.md", "put-parameter --overwrite", "kafka2=new")
         with ensemble.client(member.address, 30, **new) as kafka:
             assert kafka.get(path)[0] == b"topics"
-        assert not gets_in(zk, old) and "WARNING" not in done("status") and "hush" not in member.log()
+        assert not can_connect(zk, old) and "WARNING" not in run_zkboot_ok("status") and "hush" not in member.log()
 
 
-def wait_briefly() -> Typed:
+def wait_briefly() -> CliResult:
     """Type `status --wait` with a timeout of a few looks, which is shorter than the command line allows."""
     with pytest.MonkeyPatch.context() as patch:
         wait = rollout_wait.wait_until_settled
         patch.setattr(rollout_wait, "wait_until_settled", lambda look, tell, timeout: wait(look, tell, 2))
-        return zkboot(*WAIT)
+        return run_zkboot_cli(*WAIT)
 
 
 def expect_warning(zk: Group, cause: str) -> None:
-    zk.wait_until(lambda: cause in zkboot("status").out, "`status --cluster` names the cause", LONG)
+    zk.wait_until(lambda: cause in run_zkboot_cli("status").out, "`status --cluster` names the cause", LONG_TIMEOUT_SECONDS)
     unfinished = wait_briefly()
     assert unfinished.code == 3 and cause in unfinished.err.splitlines()[-1]
     assert cause in zk.living[0].zkboot("status").stdout
@@ -156,49 +166,55 @@ def test_a_rolling_restart_stops_at_a_member_that_cannot_read_the_users(monkeypa
         blind, server = zk.followers()[0], zk.followers()[0].server_pid
         with zk.region.deny("ssm:GetParameter", blind):
             operator.store(SASL, "kafka=1")
-            done("restart", "--instance", leader.instance_id, *CONFIRM)
-            zk.wait_until(lambda: blind.said("the rolling restart stops at this member"), "the member says why it waits", LONG)
+            run_zkboot_ok("restart", "--instance", leader.instance_id, *CONFIRM)
+            zk.wait_until(
+                lambda: blind.said("the rolling restart stops at this member"),
+                "the member says why it waits",
+                LONG_TIMEOUT_SECONDS,
+            )
             assert blind.server_pid == server and wait_briefly().code == 3
-        done(*WAIT)
+        run_zkboot_ok(*WAIT)
         assert count_accepting(zk, login("former", "2")) == 0 and count_accepting(zk, login("kafka", "1")) == 3
 
 
 @pytest.mark.slow
 def test_the_manuals_order_switches_sasl_on_and_locks_no_client_out(monkeypatch: pytest.MonkeyPatch) -> None:
-    users = passage("sasl.md", "solr=")
+    users = find_manual_block("sasl.md", "solr=")
     kafka = login(*users.splitlines()[0].split("="))
     with operated_cluster(monkeypatch, 1, tls="on") as operator:
         operator.type("sasl.md", "put-parameter --name", users)
-        assert gets_in(operator.zk, {}) and not gets_in(operator.zk, kafka), "so the clients must not change first"
+        assert can_connect(operator.zk, {}) and not can_connect(operator.zk, kafka), "so the clients must not change first"
         operator.apply('sasl = "on", tls = "on"')
-        assert gets_in(operator.zk, {}) and gets_in(operator.zk, kafka)
+        assert can_connect(operator.zk, {}) and can_connect(operator.zk, kafka)
         operator.apply('tls = "required"')
-        assert not gets_in(operator.zk, {}) and gets_in(operator.zk, kafka)
+        assert not can_connect(operator.zk, {}) and can_connect(operator.zk, kafka)
 
 
 @pytest.mark.parametrize("size", [pytest.param(1, marks=pytest.mark.slow), pytest.param(3, marks=pytest.mark.long)])
 def test_a_stolen_key_of_each_kind_is_locked_out(monkeypatch: pytest.MonkeyPatch, tmp_path: Path, size: int) -> None:
     with operated_cluster(monkeypatch, size, tls="required") as operator:
-        zk, former_password = operator.zk, password(operator.zk)
+        zk, former_password = operator.zk, read_super_password(operator.zk)
         for name in ("billing", "solr"):
-            assert "stays valid" not in done("client", "issue", name)
-        billing, solr, shared = (fetched(zk, name) for name in ("clients/billing", "clients/solr", "client"))
+            assert "stays valid" not in run_zkboot_ok("client", "issue", name)
+        billing, solr, shared = (fetch_client_options(zk, name) for name in ("clients/billing", "clients/solr", "client"))
         members_key = tmp_path / "member.pem"
         members_key.write_text((zk.living[0].root / "etc/zookeeper/tls/node.pem").read_text())
         as_member = shared | {"certfile": str(members_key), "keyfile": str(members_key)}
-        zk.wait_until(lambda: count_accepting(zk, solr) == size, "all know the applications", LONG)
-        assert all(gets_in(zk, key) for key in (billing, shared, as_member)) and accepts_as_member(zk.living[0], members_key)
+        zk.wait_until(lambda: count_accepting(zk, solr) == size, "all know the applications", LONG_TIMEOUT_SECONDS)
+        assert all(can_connect(zk, key) for key in (billing, shared, as_member)) and accepts_as_member(zk.living[0], members_key)
 
         assert "the keys of billing, solr stay valid" in operator.type("revoking-access.md", "delete-parameter")
-        assert "the former key of billing stays valid" in done("client", "issue", "billing")
-        new_shared = fetched(zk, "client")
+        assert "the former key of billing stays valid" in run_zkboot_ok("client", "issue", "billing")
+        new_shared = fetch_client_options(zk, "client")
         thief = {"ca": new_shared["ca"]}  # a client that refused the servers' new certificates would prove nothing
         assert count_accepting(zk, shared | thief) == count_accepting(zk, as_member | thief) == 0
-        assert not any(accepts_as_member(member, members_key) for member in zk.living) and password(zk) != former_password
+        assert (
+            not any(accepts_as_member(member, members_key) for member in zk.living) and read_super_password(zk) != former_password
+        )
         assert count_accepting(zk, new_shared) == count_accepting(zk, billing | thief) == size
 
         operator.agents.running = False
-        untold = zkboot("client", "revoke", "solr", *CONFIRM)
+        untold = run_zkboot_cli("client", "revoke", "solr", *CONFIRM)
         assert untold.code == 3 and "may still accept its certificate" in untold.err
         operator.agents.running = True
 
@@ -207,28 +223,28 @@ def test_a_stolen_key_of_each_kind_is_locked_out(monkeypatch: pytest.MonkeyPatch
             operator.type("revoking-access.md", "revoke billing")
             assert not gets_answer(open_connection)
         assert count_accepting(zk, billing | thief) == count_accepting(zk, solr | thief) == 0
-        assert count_accepting(zk, fetched(zk, "clients/billing")) == size
+        assert count_accepting(zk, fetch_client_options(zk, "clients/billing")) == size
 
         operator.type("revoking-access.md", "revoke shared")
-        assert count_accepting(zk, new_shared) == 0 and count_accepting(zk, fetched(zk, "clients/client")) == size
+        assert count_accepting(zk, new_shared) == 0 and count_accepting(zk, fetch_client_options(zk, "clients/client")) == size
 
 
 @pytest.mark.slow
 def test_a_follower_ends_the_stolen_cas_although_the_leader_was_first(monkeypatch: pytest.MonkeyPatch) -> None:
     """The leader checks its secrets most often. With the new CAs it refuses the other members' zkboot."""
     with operated_cluster(monkeypatch, 2, tls="on") as operator:
-        zk, stolen, leader = operator.zk, fetched(operator.zk, "client"), operator.zk.leader()
+        zk, stolen, leader = operator.zk, fetch_client_options(operator.zk, "client"), operator.zk.leader()
         (follower,) = (member for member in zk.living if member is not leader)
         follower.freeze_zkboot()
         zk.region.client("ssm").delete_parameter(Name=f"/zkboot/{CLUSTER}/ca")
-        done("authority", "renew")
-        new_ca = authorities(zk).filter_by_purpose(MEMBER_CA_PURPOSE)[0]
-        have_it_look(leader)
-        zk.wait_until(lambda: presents(leader, new_ca), "the leader has the new CAs", LONG)
-        assert gets_in(zk, stolen, follower.address)
+        run_zkboot_ok("authority", "renew")
+        new_ca = read_authorities(zk).filter_by_purpose(MEMBER_CA_PURPOSE)[0]
+        force_full_check(leader)
+        zk.wait_until(lambda: presents_certificate_of(leader, new_ca), "the leader has the new CAs", LONG_TIMEOUT_SECONDS)
+        assert can_connect(zk, stolen, follower.address)
         follower.thaw_zkboot()
 
-        done("reload", "--instance", follower.instance_id)
-        renewed = fetched(zk, "client")
-        zk.wait_until(lambda: gets_in(zk, renewed, follower.address), "the follower has the new CAs", LONG)
+        run_zkboot_ok("reload", "--instance", follower.instance_id)
+        renewed = fetch_client_options(zk, "client")
+        zk.wait_until(lambda: can_connect(zk, renewed, follower.address), "the follower has the new CAs", LONG_TIMEOUT_SECONDS)
         assert count_accepting(zk, stolen | {"ca": renewed["ca"]}) == 0

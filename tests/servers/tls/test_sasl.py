@@ -12,13 +12,13 @@ from kazoo.security import make_acl
 
 from tests.lab import ensemble
 from tests.lab.group import Group
-from tests.lab.laptop import CLUSTER, Account, account
-from tests.lab.restores import back_up
-from tests.lab.settings import PATIENT, merged
-from tests.lab.story import LONG, record
-from tests.lab.tls import CONFIRM, client_file
-from tests.servers.tls.clients import gets_in, passage
-from tests.servers.tls.node import Machine, Ssm
+from tests.lab.laptop import CLUSTER, StackRegion, open_stack_region
+from tests.lab.restores import ensure_current_backup
+from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, read_cluster_record
+from tests.lab.settings import LONG_TIMEOUTS, deep_merge
+from tests.lab.tls import CONFIRM, write_client_pem
+from tests.servers.tls.clients import can_connect, find_manual_block
+from tests.servers.tls.node import FakeSsm, TlsNode
 from tests.tools.apps.program import Failed, Place
 from tests.tools.apps.servers import Kafka
 from zkboot.errors import UnknownFact
@@ -26,7 +26,7 @@ from zkboot.model import TlsStage
 
 PARAMETER = f"/zkboot/{CLUSTER}/sasl"
 PASSWORD = "s3cret=;/*'#}$"
-REQUIRED = merged(PATIENT, {"zookeeper": {"tls": "required", "sasl": "on"}})
+REQUIRED = deep_merge(LONG_TIMEOUTS, {"zookeeper": {"tls": "required", "sasl": "on"}})
 pytestmark = pytest.mark.filterwarnings("ignore:(?s).*RequireSaslError")  # kazoo's thread ends with the refusal of a login
 
 
@@ -42,8 +42,8 @@ pytestmark = pytest.mark.filterwarnings("ignore:(?s).*RequireSaslError")  # kazo
     ],
 )
 def test_with_a_wrong_parameter_a_member_keeps_its_passwords_and_a_new_one_waits(tmp_path: Path, text: Any, says: str) -> None:
-    ssm = Ssm()
-    old, new = (Machine(tmp_path, ssm, address, sasl="on") for address in ("10.0.0.1", "10.0.0.2"))
+    ssm = FakeSsm()
+    old, new = (TlsNode(tmp_path, ssm, address, sasl="on") for address in ("10.0.0.1", "10.0.0.2"))
     ssm.held[PARAMETER] = "\ufeffkafka = first\r\n\r\n"
     assert old.tls.prepare_for_stage(TlsStage.TLS_ONLY) == "; SASL users from the server's next start on: kafka"
     ssm.held[PARAMETER] = text
@@ -54,39 +54,41 @@ def test_with_a_wrong_parameter_a_member_keeps_its_passwords_and_a_new_one_waits
 
 
 def test_a_jaas_file_of_the_operator_replaces_the_parameter(tmp_path: Path) -> None:
-    member = Machine(tmp_path, Ssm(), "10.0.0.1", sasl="on", jvm_flags=("-Djava.security.auth.login.config=/etc/jaas.conf",))
+    member = TlsNode(tmp_path, FakeSsm(), "10.0.0.1", sasl="on", jvm_flags=("-Djava.security.auth.login.config=/etc/jaas.conf",))
     assert member.tls.prepare_for_stage(TlsStage.TLS_ONLY) == "" and not list(tmp_path.rglob("jaas.conf"))
 
 
-def store(region: Account, users: str) -> None:
+def store(region: StackRegion, users: str) -> None:
     region.client("ssm").put_parameter(Name=PARAMETER, Value=users, Type="SecureString", Overwrite=True)
 
 
 def login(name: str, password: str) -> dict[str, Any]:
-    options: dict[str, Any] = eval(passage("sasl.md", "sasl_options"), {"KazooClient": lambda _, **more: more, "hosts": ""})
+    options: dict[str, Any] = eval(
+        find_manual_block("sasl.md", "sasl_options"), {"KazooClient": lambda _, **more: more, "hosts": ""}
+    )
     options["sasl_options"] |= {"username": name, "password": password}
     return options
 
 
 def expect_only_logins(zk: Group, password: str = PASSWORD) -> None:
-    file = client_file(zk)
+    file = write_client_pem(zk)
     tls = {"use_ssl": True, "ca": file}
     known = login("kafka", password), login("kafka", password) | tls, tls | {"certfile": file, "keyfile": file}
     invented = {"auth_data": [("digest", f"kafka:{password}")]}
     strangers = {}, tls, invented, login("kafka", "wrong"), login("nobody", password)
     for member in zk.living:
-        assert all(gets_in(zk, one, member.address) for one in known)
-        assert not [one for one in strangers if gets_in(zk, one, member.address)]
+        assert all(can_connect(zk, one, member.address) for one in known)
+        assert not [one for one in strangers if can_connect(zk, one, member.address)]
 
 
 @pytest.mark.slow
 def test_a_first_boot_waits_for_the_passwords_and_then_only_logins_get_in() -> None:
-    with account() as region:
+    with open_stack_region() as region:
         zk = region.cluster(1, settings=REQUIRED)
-        zk.wait_until(lambda: zk.living and zk.living[0].said(f"{PARAMETER} is missing"), "it waits", LONG)
+        zk.wait_until(lambda: zk.living and zk.living[0].said(f"{PARAMETER} is missing"), "it waits", LONG_TIMEOUT_SECONDS)
         assert not zk.living[0].server_pid
         store(region, f"kafka={PASSWORD}\n2nd.app-a=2")
-        zk.wait_until(lambda: zk.in_service(1), "it serves", LONG)
+        zk.wait_until(lambda: zk.in_service(1), "it serves", LONG_TIMEOUT_SECONDS)
         expect_only_logins(zk)
         with ensemble.client(zk.living[0].address, 30, **login("2nd.app-a", "2")) as other:
             other.create("/kafka", acl=[make_acl("sasl", "kafka", all=True)])
@@ -104,7 +106,9 @@ def test_kafka_logs_in_through_a_replacement_a_reboot_without_ssm_and_a_new_pass
         operator = lambda: ensemble.client(zk.leader().address, **login("kafka", PASSWORD))  # noqa: E731
         program = Kafka(Place(",".join(zk.hosts), Path("/etc/hosts"), folder, operator, set))
         if password:
-            (program.folder / "jaas.conf").write_text(passage("sasl.md", "DigestLoginModule").replace("PASSWORD", password))
+            (program.folder / "jaas.conf").write_text(
+                find_manual_block("sasl.md", "DigestLoginModule").replace("PASSWORD", password)
+            )
             program.flags = ("-Djava.security.auth.login.config=jaas.conf", "-Dzookeeper.fips-mode=false")
         try:
             program.start()
@@ -118,18 +122,18 @@ def test_kafka_logs_in_through_a_replacement_a_reboot_without_ssm_and_a_new_pass
             return True
         return False
 
-    with account() as region:
+    with open_stack_region() as region:
         store(region, f"kafka={PASSWORD}")
         zk = region.cluster(3, settings=REQUIRED)
-        zk.wait_until(lambda: zk.in_service(3), "they serve", LONG)
+        zk.wait_until(lambda: zk.in_service(3), "they serve", LONG_TIMEOUT_SECONDS)
         zk.client_options = login("kafka", PASSWORD)
         for password in (None, "wrong"):
             with kafka(password) as refused:
                 log = refused.folder / "log"
-                zk.wait_until(lambda log=log: "Exiting Kafka" in log.read_text(), "Kafka gives up", LONG)
+                zk.wait_until(lambda log=log: "Exiting Kafka" in log.read_text(), "Kafka gives up", LONG_TIMEOUT_SECONDS)
                 assert re.search("SessionClosedRequireAuth|AuthFailed", log.read_text())
         with kafka(PASSWORD) as brokers:
-            zk.wait_until(lambda: changes(brokers), "Kafka works", LONG)
+            zk.wait_until(lambda: changes(brokers), "Kafka works", LONG_TIMEOUT_SECONDS)
             for first in zk.living[:2]:
                 region.lose(first)
                 zk.wait_serving(3)
@@ -137,12 +141,12 @@ def test_kafka_logs_in_through_a_replacement_a_reboot_without_ssm_and_a_new_pass
                 member.power_cut()
                 member.power_on()
                 zk.wait_serving(3)
-            zk.wait_until(lambda: changes(brokers), "Kafka works", LONG)
+            zk.wait_until(lambda: changes(brokers), "Kafka works", LONG_TIMEOUT_SECONDS)
             assert not list(brokers.faults())
         expect_only_logins(zk)
         with ensemble.client(member.address, **zk.client_options) as client:
             client.create("/own", acl=(acl := [make_acl("sasl", "kafka", all=True)]))
-            back_up(zk, member)
+            ensure_current_backup(zk, member)
             later = f"0x{client.create('/later', include_data=True)[1].czxid:x}"
             client.delete("/own")
             for command in (("verify", "--drill"), ("restore", "--path", "/own", "--before", later, *CONFIRM)):
@@ -150,6 +154,10 @@ def test_kafka_logs_in_through_a_replacement_a_reboot_without_ssm_and_a_new_pass
             assert client.get_acls("/own")[0] == acl
         store(region, "kafka=second")
         assert member.zkboot("restart", *CONFIRM).returncode == 0
-        zk.wait_until(lambda: "restart" not in record(zk) and all(zk.modes().values()), "all have restarted", LONG)
+        zk.wait_until(
+            lambda: "restart" not in read_cluster_record(zk) and all(zk.modes().values()),
+            "all have restarted",
+            LONG_TIMEOUT_SECONDS,
+        )
         expect_only_logins(zk, "second")
-        assert not gets_in(zk, login("kafka", PASSWORD))
+        assert not can_connect(zk, login("kafka", PASSWORD))

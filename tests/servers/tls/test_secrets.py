@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from tests.servers.tls.node import Machine, Ssm
+from tests.servers.tls.node import FakeSsm, TlsNode
 from zkboot.errors import SettingsError, UnknownFact
 from zkboot.model import TlsStage
 from zkboot.settings import loading
@@ -19,13 +19,13 @@ PASSWORDS = 'Server { org.apache.zookeeper.server.auth.DigestLoginModule require
 
 
 @pytest.fixture
-def ssm() -> Ssm:
-    parameters = Ssm()
+def ssm() -> FakeSsm:
+    parameters = FakeSsm()
     parameters.held |= {SASL: "kafka=1\nsolr=2", SUPER: "word"}
     return parameters
 
 
-def start_server(member: Machine) -> None:
+def start_server(member: TlsNode) -> None:
     """Leave the files as a start does. They are dated back, so that a later change is later on every file system."""
     arguments = Path(member.settings.node.run_dir) / "java.arguments"
     arguments.parent.mkdir(exist_ok=True)
@@ -34,8 +34,8 @@ def start_server(member: Machine) -> None:
         os.utime(path, (1, 1))
 
 
-def serving_member(root: Path, ssm: Ssm, level: TlsStage = TlsStage.TLS_ONLY, **zookeeper: Any) -> Machine:
-    member = Machine(root, ssm, "10.0.0.1", **{"sasl": "on"} | zookeeper)
+def serving_member(root: Path, ssm: FakeSsm, level: TlsStage = TlsStage.TLS_ONLY, **zookeeper: Any) -> TlsNode:
+    member = TlsNode(root, ssm, "10.0.0.1", **{"sasl": "on"} | zookeeper)
     member.tls.prepare_for_stage(level)
     start_server(member)
     return member
@@ -54,7 +54,7 @@ def serving_member(root: Path, ssm: Ssm, level: TlsStage = TlsStage.TLS_ONLY, **
     ids=["wrong-password", "no-user", "no-cas", "wrong-cas", "no-super-password", "no-ssm"],
 )
 def test_an_unusable_secret_is_refused_and_shown_until_it_is_corrected(
-    tmp_path: Path, ssm: Ssm, damage: Callable[[Ssm], object], cause: str
+    tmp_path: Path, ssm: FakeSsm, damage: Callable[[FakeSsm], object], cause: str
 ) -> None:
     member, right = serving_member(tmp_path, ssm), dict(ssm.held)
     member.tls.check_secrets()
@@ -71,7 +71,7 @@ def test_an_unusable_secret_is_refused_and_shown_until_it_is_corrected(
         assert member.tls.refresh_secrets() == "" == find_auth_problem(member.settings)
 
 
-def test_changed_users_are_a_problem_until_the_server_has_restarted(tmp_path: Path, ssm: Ssm) -> None:
+def test_changed_users_are_a_problem_until_the_server_has_restarted(tmp_path: Path, ssm: FakeSsm) -> None:
     member = serving_member(tmp_path, ssm)
     ssm.held[SASL] = "kafka=1"
     member.tls.refresh_secrets()
@@ -81,9 +81,9 @@ def test_changed_users_are_a_problem_until_the_server_has_restarted(tmp_path: Pa
     assert find_auth_problem(member.settings) == ""
 
 
-def test_a_line_that_was_probably_meant_otherwise_is_named(tmp_path: Path, ssm: Ssm) -> None:
+def test_a_line_that_was_probably_meant_otherwise_is_named(tmp_path: Path, ssm: FakeSsm) -> None:
     ssm.held[SASL] = "quoted='hush'\nlisted=hush,other=hush\npadded=aHVzaA=="
-    message = Machine(tmp_path, ssm, "10.0.0.1", sasl="on").tls.prepare_for_stage(TlsStage.TLS_ONLY)
+    message = TlsNode(tmp_path, ssm, "10.0.0.1", sasl="on").tls.prepare_for_stage(TlsStage.TLS_ONLY)
     assert "listed, padded, quoted; WARNING: the password of listed, quoted is the whole rest" in message
     assert "hush" not in message
 
@@ -99,7 +99,7 @@ def test_a_line_that_was_probably_meant_otherwise_is_named(tmp_path: Path, ssm: 
     ],
 )
 def test_a_jaas_file_with_which_nobody_can_log_in_is_reported(
-    tmp_path: Path, ssm: Ssm, text: str, level: TlsStage, extra: dict[str, Any], problem: str
+    tmp_path: Path, ssm: FakeSsm, text: str, level: TlsStage, extra: dict[str, Any], problem: str
 ) -> None:
     (jaas := tmp_path / "own.conf").write_text(text)
     reported = find_auth_problem(
@@ -108,7 +108,7 @@ def test_a_jaas_file_with_which_nobody_can_log_in_is_reported(
     assert problem in reported and bool(problem) == bool(reported)
 
 
-def test_a_jaas_file_whose_logins_do_not_count_is_a_warning(tmp_path: Path, ssm: Ssm) -> None:
+def test_a_jaas_file_whose_logins_do_not_count_is_a_warning(tmp_path: Path, ssm: FakeSsm) -> None:
     member = serving_member(tmp_path, ssm, tls="required", sasl="off", jvm_flags=(f"-D{JAAS_CONFIG_PROPERTY}=/etc/own.conf",))
     assert 'set zookeeper.sasl = "on"' in member.tls.refresh_secrets()
 

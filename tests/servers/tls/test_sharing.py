@@ -10,12 +10,12 @@ from kazoo.exceptions import MarshallingError, NoAuthError, QuotaExceededError
 from kazoo.security import make_acl, make_digest_acl
 
 from tests.lab import ensemble
-from tests.lab.laptop import Agents, account
-from tests.lab.restores import back_up
-from tests.lab.settings import PATIENT, merged
-from tests.lab.story import LONG
-from tests.lab.tls import done, password
-from tests.servers.tls.clients import fetched, gets_in, in_java, passage
+from tests.lab.laptop import SsmAgents, open_stack_region
+from tests.lab.restores import ensure_current_backup
+from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS
+from tests.lab.settings import LONG_TIMEOUTS, deep_merge
+from tests.lab.tls import read_super_password, run_zkboot_ok
+from tests.servers.tls.clients import can_connect, fetch_client_options, find_manual_block, run_java_client
 from zkboot.cli.log_search import ROUTINE_SERVER_LINE_PATTERN
 from zkboot.zookeeper.config.zoo_cfg import compute_super_digest
 
@@ -44,26 +44,28 @@ def set_acls_with_secrets(owner: KazooClient, path: str) -> None:
 
 
 def test_the_manuals_command_prints_the_hash_of_a_password() -> None:
-    command = ["sh", "-c", passage("acls.md", "sha1")]
+    command = ["sh", "-c", find_manual_block("acls.md", "sha1")]
     assert f"ann:{subprocess.check_output(command, input='ann:secret' + os.linesep, text=True).strip()}" == HASHED.id.id
 
 
 @pytest.mark.slow
 def test_an_application_keeps_to_its_root_and_history_leads_to_it(monkeypatch: pytest.MonkeyPatch) -> None:
-    with account() as region:
-        Agents(region, monkeypatch)
-        zk = region.cluster(1, settings=merged(PATIENT, SETTINGS))
-        zk.wait_until(lambda: zk.in_service(1), "it serves", LONG)
-        done("client", "issue", "billing")
-        member, billing, shared = zk.living[0], fetched(zk, "clients/billing"), fetched(zk, "client")
-        typed = passage("sharing-an-ensemble.md", "setquota").replace(" 100000 ", " 3 ").replace(" 100000000 ", " 50 ")
+    with open_stack_region() as region:
+        SsmAgents(region, monkeypatch)
+        zk = region.cluster(1, settings=deep_merge(LONG_TIMEOUTS, SETTINGS))
+        zk.wait_until(lambda: zk.in_service(1), "it serves", LONG_TIMEOUT_SECONDS)
+        run_zkboot_ok("client", "issue", "billing")
+        member, billing, shared = zk.living[0], fetch_client_options(zk, "clients/billing"), fetch_client_options(zk, "client")
+        typed = find_manual_block("sharing-an-ensemble.md", "setquota").replace(" 100000 ", " 3 ").replace(" 100000000 ", " 50 ")
         as_member: dict[str, object] = {"certfile": member.root / "etc/zookeeper/tls/node.pem"}
-        assert "Created /billing" in in_java(zk, as_member, *typed.replace("PASSWORD", password(zk)).splitlines())
-        zk.wait_until(lambda: gets_in(zk, billing), "the server knows it", LONG)
-        in_java(zk, billing, passage("sharing-an-ensemble.md", "setAcl /billing"))
+        assert "Created /billing" in run_java_client(
+            zk, as_member, *typed.replace("PASSWORD", read_super_password(zk)).splitlines()
+        )
+        zk.wait_until(lambda: can_connect(zk, billing), "the server knows it", LONG_TIMEOUT_SECONDS)
+        run_java_client(zk, billing, find_manual_block("sharing-an-ensemble.md", "setAcl /billing"))
         with ensemble.client(member.address, 30, **shared) as other:
             expect_no_way_around_the_root(other)
-        back_up(zk, member)
+        ensure_current_backup(zk, member)
         paths = "/billing/a", "/billing/] got auth packet b"  # the second looks like a line that the log leaves out
         with ensemble.client(member.address, 30, **billing) as own:
             with pytest.raises(QuotaExceededError):
@@ -72,9 +74,13 @@ def test_an_application_keeps_to_its_root_and_history_leads_to_it(monkeypatch: p
                 own.create(path)
             with pytest.raises(QuotaExceededError):
                 own.create("/billing/more")
-        zk.wait_until(lambda: "session" in member.zkboot("history", paths[0]).stdout, "the bucket has the write", LONG)
+        zk.wait_until(
+            lambda: "session" in member.zkboot("history", paths[0]).stdout, "the bucket has the write", LONG_TIMEOUT_SECONDS
+        )
         session = re.search(r"session (0x\w+)", member.zkboot("history", paths[0]).stdout)
-        zk.wait_until(lambda: member.zkboot("recover").returncode == 0, "a check has run, beside the timer's own", LONG)
+        zk.wait_until(
+            lambda: member.zkboot("recover").returncode == 0, "a check has run, beside the timer's own", LONG_TIMEOUT_SECONDS
+        )
         with ensemble.client(member.address, 30, **billing) as own:
             set_acls_with_secrets(own, paths[0])
         (log,) = (file.read_text() for file in member.root.rglob("zookeeper.log"))
@@ -82,8 +88,8 @@ def test_an_application_keeps_to_its_root_and_history_leads_to_it(monkeypatch: p
             HASHED.id.id.partition(":")[2],
             "tulips",
             "roses",
-            compute_super_digest(password(zk)).partition(":")[2],
-            password(zk),
+            compute_super_digest(read_super_password(zk)).partition(":")[2],
+            read_super_password(zk),
         )
     assert not [secret for secret in secrets if secret in log or secret.encode().hex() in log]
     assert "\tacl=digest:ann:***:cdrwaworld:anyone:rdigest:bob:***:rauth:***:w\tresult=" in log

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
-from tests.lab.autoscaling_zones import emptiest, fullest, is_unbalanced
+from tests.lab.autoscaling_zones import emptiest_zones, fullest_zones, is_unbalanced
 from tests.lab.sim.aws import Machine
 from tests.lab.sim.director import Director
 from tests.lab.sim.node import Node
@@ -13,8 +13,8 @@ from zkboot.model import Group
 from zkboot.policy import dns_names
 from zkboot.world import DnsRecords
 
-NAME = "zk.orders.internal"
-PATIENCE = 900.0  # simulated seconds
+DNS_NAME = "zk.orders.internal"
+SETTLE_TIMEOUT_SECONDS = 900.0  # simulated seconds
 
 
 class HostedZone(DnsRecords):
@@ -24,7 +24,7 @@ class HostedZone(DnsRecords):
 
     def update_records(self, serving_addresses: dict[int, str], member_ids: frozenset[int]) -> str:
         self._ask("read")
-        edit = dns_names.plan_dns_changes(NAME, serving_addresses, member_ids, self.records)
+        edit = dns_names.plan_dns_changes(DNS_NAME, serving_addresses, member_ids, self.records)
         if edit.write or edit.delete:
             self._ask("write")
         replaced = {one[:2] for one in (*edit.write, *edit.delete)}
@@ -44,7 +44,7 @@ class HostedZone(DnsRecords):
             raise UnknownFact(f"Route 53 refuses to {what}")
 
 
-class Stack:
+class SimulatedStack:
     """Auto Scaling with a refresh and rebalancing. The seed breaks every tie, without regard to the members."""
 
     def __init__(self, sim: Simulation) -> None:
@@ -83,12 +83,12 @@ class Stack:
 
     def _arrived(self, node: Node) -> None:
         others = [one.zone for one in self.staying() if one is not node.machine]
-        node.machine.zone = self.sim.random.choice(emptiest(others, self.zones - self.full))
+        node.machine.zone = self.sim.random.choice(emptiest_zones(others, self.zones - self.full))
         node.world = node.world._replace(dns=self.hosted)
 
     def _victim(self, staying: list[Machine]) -> Machine:
         going = [one for one in staying if one.id in self.outdated] or staying
-        zones = fullest([one.zone for one in staying], [one.zone for one in going])
+        zones = fullest_zones([one.zone for one in staying], [one.zone for one in going])
         return self.sim.random.choice([one for one in going if one.zone in zones])
 
     def scale(self, desired: int) -> None:
@@ -100,7 +100,7 @@ class Stack:
 
     def settle(self) -> None:
         self.sim.run(1.0)
-        self.directed.wait(lambda: not self._surplus() and self.sim.settled(), "the group is at rest", PATIENCE)
+        self.directed.wait(lambda: not self._surplus() and self.sim.settled(), "the group is at rest", SETTLE_TIMEOUT_SECONDS)
         self.sim.run(30.0)  # what the leader still changes
         self.sim.settle()
 
@@ -115,11 +115,11 @@ class Stack:
 
 
 @contextmanager
-def stack(seed: int, dns: bool = False) -> Iterator[Stack]:
+def open_simulated_stack(seed: int, dns: bool = False) -> Iterator[SimulatedStack]:
     sim = Simulation(seed)
     if dns:
-        sim.settings = sim.settings._replace(dns=sim.settings.dns._replace(name=NAME))
+        sim.settings = sim.settings._replace(dns=sim.settings.dns._replace(name=DNS_NAME))
     try:
-        yield Stack(sim)
+        yield SimulatedStack(sim)
     finally:
         sim.close()

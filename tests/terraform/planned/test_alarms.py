@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.lab.alarms import Document, alarms
+from tests.lab.alarms import Document, load_alarms
 from zkboot.monitoring import metrics
 
 WELL = {"Halted": 0, "Impaired": 0, "StreamStalled": 0, "DiskUsed": 10, "CertificateDays": 30}
@@ -13,9 +13,9 @@ WELL = {"Halted": 0, "Impaired": 0, "StreamStalled": 0, "DiskUsed": 10, "Certifi
     ("name", "bad"), [("halted", 1), ("impaired", 1), ("stream-stalled", 1), ("disk-filling", 99), ("certificates-expiring", 1)]
 )
 def test_an_alarm_about_one_member_does_not_flap(name: str, bad: float, turn: int) -> None:
-    alarm = alarms()[name]
+    alarm = load_alarms()[name]
     minutes: list[list[Document]] = [[metrics.build_emf_document("zk", "i-well", 0, WELL, {})] for _ in range(120)]
     for second in range(0, 90 * 60, turn):
         minutes[second // 60].append(metrics.build_emf_document("zk", "i-ill", second, WELL | {alarm.metric: bad}, {}))
-    assert all(alarm.rings("zk", minutes[:now]) for now in range(30, 90))
-    assert not alarm.rings("zk", minutes[:97])
+    assert all(alarm.fires("zk", minutes[:now]) for now in range(30, 90))
+    assert not alarm.fires("zk", minutes[:97])

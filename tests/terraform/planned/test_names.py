@@ -2,11 +2,11 @@
 
 import pytest
 
-from tests.terraform.planned.stack import Stack, stack
+from tests.terraform.planned.stack import SimulatedStack, open_simulated_stack
 from zkboot.loop.node_state import NodeState
 
 
-def never_name_one_that_is_away(zk: Stack) -> None:
+def never_name_one_that_is_away(zk: SimulatedStack) -> None:
     def check() -> None:
         running = {node.address for node in zk.sim.living() if node.process()}
         if away := zk.hosted.addresses - running:
@@ -15,12 +15,12 @@ def never_name_one_that_is_away(zk: Stack) -> None:
     zk.watch = check
 
 
-def failures(zk: Stack) -> set[str]:
+def failures(zk: SimulatedStack) -> set[str]:
     return {failure for node in zk.sim.living() if (failure := NodeState(node.world).fields.get("dns_failure")) is not None}
 
 
 def test_the_records_change_before_a_member_leaves() -> None:
-    with stack(1, dns=True) as zk:
+    with open_simulated_stack(1, dns=True) as zk:
         zk.scale(5)
         never_name_one_that_is_away(zk)
         zk.scale(3)
@@ -32,7 +32,7 @@ def test_the_records_change_before_a_member_leaves() -> None:
 
 @pytest.mark.parametrize("what", [pytest.param("read", marks=pytest.mark.long), "write"])
 def test_a_refresh_keeps_the_named_members_while_route_53_refuses(what: str) -> None:
-    with stack(1, dns=True) as zk:
+    with open_simulated_stack(1, dns=True) as zk:
         zk.scale(3)
         old = zk.voters()
         never_name_one_that_is_away(zk)
@@ -50,7 +50,7 @@ def test_a_refresh_keeps_the_named_members_while_route_53_refuses(what: str) -> 
 
 
 def test_a_group_shrinks_to_zero_without_route_53() -> None:
-    with stack(1, dns=True) as zk:
+    with open_simulated_stack(1, dns=True) as zk:
         zk.scale(3)
         zk.hosted.refuses = {"read", "write"}
         zk.scale(0)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.terraform.planned.stack import stack
+from tests.terraform.planned.stack import open_simulated_stack
 from zkboot.loop import pause
 
 
@@ -11,7 +11,7 @@ def survives_any_zone(zones: str) -> bool:
 
 
 def refreshed(seed: int, size: int, rebalances: bool = True) -> str:
-    with stack(seed) as zk:
+    with open_simulated_stack(seed) as zk:
         zk.rebalances = rebalances
         zk.scale(size)
         zk.begin_refresh()
@@ -38,7 +38,7 @@ def test_a_refresh_of_a_larger_group_survives_any_zone(seed: int, size: int) -> 
 
 @pytest.mark.parametrize("size", [3, pytest.param(5, marks=pytest.mark.long)])
 def test_a_zone_that_is_back_gets_a_voter_once_it_has_capacity_and_the_pause_is_over(size: int) -> None:
-    with stack(1) as zk:
+    with open_simulated_stack(1) as zk:
         zk.full = {"c"}
         zk.scale(size)
         voters = zk.voters()
@@ -60,7 +60,7 @@ def test_a_zone_that_is_back_gets_a_voter_once_it_has_capacity_and_the_pause_is_
 
 
 def test_a_spare_in_the_empty_zone_gets_the_vote_of_a_member_in_the_crowded_one() -> None:
-    with stack(1) as zk:
+    with open_simulated_stack(1) as zk:
         zk.full = {"c"}
         zk.scale(3)
         zk.full, zk.rebalances = set(), False
@@ -71,7 +71,7 @@ def test_a_spare_in_the_empty_zone_gets_the_vote_of_a_member_in_the_crowded_one(
 
 def test_the_leader_looks_again_soon_while_that_vote_must_wait() -> None:
     """The quick check cannot see that the spare is in service now. It would leave the vote to the next audit."""
-    with stack(1) as zk:
+    with open_simulated_stack(1) as zk:
         zk.full = {"c"}
         zk.scale(3)
         process = zk.sim.leader()

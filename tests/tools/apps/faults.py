@@ -9,11 +9,11 @@ from typing import Any, NamedTuple
 
 from tests.lab import ensemble, settings
 from tests.lab.group import Group
-from tests.lab.quorum import watched_connections
+from tests.lab.quorum import count_keepalive_connections
 from tests.lab.region import Region
-from tests.lab.restores import CONFIRM, back_up
-from tests.lab.story import LONG, created_once, record
-from tests.lab.survivors import all_reported
+from tests.lab.restores import CONFIRM, ensure_current_backup
+from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, assert_generation_created, read_cluster_record
+from tests.lab.survivors import have_all_reported
 from tests.tools.apps.balancer import FASTER, pace
 from tests.tools.apps.lab import hosted, records
 from zkboot.settings.keys import Timing, Zookeeper
@@ -37,28 +37,30 @@ def as_in_the_readme(region: Region) -> dict[str, Any]:
 def shipped_timers() -> dict[str, Any]:
     """Return settings that take the lab's faster timers back. Only the waits between two replacements stay short."""
     waits = {"consistency": LINGER / FASTER, "canary": Timing().canary / FASTER}
-    return {"timing": {key: getattr(Timing(), key) for key in settings.FASTER["timing"]} | waits}
+    return {"timing": {key: getattr(Timing(), key) for key in settings.FAST_SETTINGS["timing"]} | waits}
 
 
 def three(region: Region, changes: Mapping[str, Any] = {}) -> Group:
-    zk = region.group(3, settings=settings.merged(as_in_the_readme(region), changes), backups=(3600.0, 3600.0))
+    zk = region.group(3, settings=settings.deep_merge(as_in_the_readme(region), changes), backups=(3600.0, 3600.0))
     whole(zk, 1)
     return zk
 
 
 def whole(zk: Group, generation: int) -> None:
     dns, route53 = zk.plan.settings["dns"], zk.region.client("route53")
-    zk.wait_serving(3, LONG)
-    created_once(zk, generation)
-    zk.wait_until(lambda: all_reported(zk, zk.living), "each has reported its data", LONG)
+    zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
+    assert_generation_created(zk, generation)
+    zk.wait_until(lambda: have_all_reported(zk, zk.living), "each has reported its data", LONG_TIMEOUT_SECONDS)
     addresses = {machine.address for machine in zk.living}
-    zk.wait_until(lambda: records(route53, dns["zone_id"]).get(dns["name"]) == addresses, "DNS leads to the members", LONG)
+    zk.wait_until(
+        lambda: records(route53, dns["zone_id"]).get(dns["name"]) == addresses, "DNS leads to the members", LONG_TIMEOUT_SECONDS
+    )
 
 
 def calm(zk: Group) -> None:
     """Wait until each follower's kernel watches the leader's host. zkboot arranges that at its first turn after an election."""
     for follower in zk.followers():
-        zk.wait_until(partial(watched_connections, follower), f"{follower} watches the leader's host")
+        zk.wait_until(partial(count_keepalive_connections, follower), f"{follower} watches the leader's host")
 
 
 def leader(zk: Group, last_work: Work) -> None:
@@ -66,21 +68,21 @@ def leader(zk: Group, last_work: Work) -> None:
     calm(zk)
     last_work()
     zk.region.lose(zk.leader())
-    whole(zk, record(zk)["generation"])
+    whole(zk, read_cluster_record(zk)["generation"])
 
 
 def change(zk: Group, last_work: Work) -> None:
     last_work()
     pace(zk.region.autoscaling)
-    zk.new_version(zk.plan.settings)
+    zk.new_launch_template_version(zk.plan.settings)
     zk.refresh()
-    zk.wait_until(lambda: zk.last_refresh()["Status"] == "Successful", "the refresh is over", 3 * LONG)
-    whole(zk, record(zk)["generation"])
+    zk.wait_until(lambda: zk.last_refresh()["Status"] == "Successful", "the refresh is over", 3 * LONG_TIMEOUT_SECONDS)
+    whole(zk, read_cluster_record(zk)["generation"])
 
 
 def majority(zk: Group, last_work: Work) -> None:
     """The survivor was rebooting, and the stream was behind."""
-    generation, survivor = record(zk)["generation"], zk.followers()[0]
+    generation, survivor = read_cluster_record(zk)["generation"], zk.followers()[0]
     others = [machine for machine in zk.living if machine is not survivor]
     with zk.region.deny("s3:PutObject", *others):
         survivor.power_cut()
@@ -94,7 +96,7 @@ def majority(zk: Group, last_work: Work) -> None:
 
 
 def terminated(zk: Group, last_work: Work) -> None:
-    generation = record(zk)["generation"]
+    generation = read_cluster_record(zk)["generation"]
     last_work()
     for machine in zk.living:
         zk.region.terminate(machine)
@@ -102,12 +104,12 @@ def terminated(zk: Group, last_work: Work) -> None:
 
 
 def restore(zk: Group, last_work: Work) -> None:
-    generation = record(zk)["generation"]
+    generation = read_cluster_record(zk)["generation"]
     with ensemble.client(zk.leader().address, **zk.client_options) as client:
         mistake = client.create("/mistake", include_data=True)[1].czxid
     last_work()
-    back_up(zk, zk.living[0])
-    done = zk.living[0].zkboot("restore", "--before", hex(mistake), "--replace-live", *CONFIRM, timeout=LONG)
+    ensure_current_backup(zk, zk.living[0])
+    done = zk.living[0].zkboot("restore", "--before", hex(mistake), "--replace-live", *CONFIRM, timeout=LONG_TIMEOUT_SECONDS)
     assert done.returncode == 0, done.stdout
     whole(zk, generation + 1)
 

@@ -11,9 +11,9 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from tests.lab import isolation
-from tests.lab.cache import CACHE
+from tests.lab.cache import CACHE_DIR
 from tests.lab.errors import NotPossibleHere
-from tests.lab.settings import SMALL_JVM
+from tests.lab.settings import SMALL_JVM_FLAGS
 
 SOURCES = Path(__file__).with_name("programs")
 
@@ -35,7 +35,7 @@ class Place(NamedTuple):
 def built(source: str) -> Path:
     """Return the folder with this program, which is built once. Raises NotPossibleHere."""
     inputs = [SOURCES / "build", SOURCES / "pom.xml", *sorted(SOURCES.glob(f"{source}/*"))]
-    folder = CACHE / f"apps-{source}-{hashlib.sha256(b''.join(map(Path.read_bytes, inputs))).hexdigest()[:8]}"
+    folder = CACHE_DIR / f"apps-{source}-{hashlib.sha256(b''.join(map(Path.read_bytes, inputs))).hexdigest()[:8]}"
     if not (folder / "built").exists():
         shutil.rmtree(folder, ignore_errors=True)
         folder.mkdir(parents=True)
@@ -96,7 +96,7 @@ class Program(ABC):
 
     def java(self, *arguments: str, asked: bool = False) -> "subprocess.Popen[str]":
         own = (f"-Djdk.net.hosts.file={self.place.hosts}", "-cp", f"{self.home}:{self.home}/*")
-        return self._run(["java", *SMALL_JVM, "-Xmx400m", *own, *arguments], asked)
+        return self._run(["java", *SMALL_JVM_FLAGS, "-Xmx400m", *own, *arguments], asked)
 
     def native(self, file: str, *arguments: str, asked: bool = False) -> "subprocess.Popen[str]":
         """Run a program that sees the DNS records as its own /etc/hosts."""

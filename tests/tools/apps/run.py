@@ -15,7 +15,7 @@ from kazoo.handlers.threading import KazooTimeoutError
 
 from tests.lab import ensemble
 from tests.lab.group import Group
-from tests.lab.restores import back_up
+from tests.lab.restores import ensure_current_backup
 from tests.tools.apps.faults import Fault
 from tests.tools.apps.lab import connect_string
 from tests.tools.apps.program import Failed, Place, Program
@@ -184,7 +184,7 @@ def play(zk: Group, programs: Sequence[type[Program]], faults: Sequence[Fault], 
                     client.create(mark)
                 since = time.monotonic()
 
-            back_up(zk, zk.living[0])
+            ensure_current_backup(zk, zk.living[0])
             fault.play(zk, last_work)
             with place.operator() as client:
                 went_back = not client.exists(mark)

@@ -16,7 +16,7 @@ from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 
 from tests.lab import interrupts
-from tests.lab.isolation import forget_aws_settings, isolate
+from tests.lab.isolation import clear_aws_environment, isolate
 from tests.tools.bench import backups, busy, ensembles, felt, half_dead, large, machine, month, tls, tuned
 from tests.tools.bench.figures import Figure, Figures, as_json, heading, row
 from tests.tools.bench.scale import scale
@@ -73,7 +73,7 @@ MEASUREMENTS = {
 def main() -> int:
     options = parse()
     isolate()
-    forget_aws_settings()
+    clear_aws_environment()
     # kazoo warns of every lost connection, and these measurements lose connections on purpose.
     logging.getLogger("kazoo").setLevel(logging.CRITICAL)
     interrupts.catch()

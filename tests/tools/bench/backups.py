@@ -14,12 +14,12 @@ from functools import partial
 from pathlib import Path
 
 from tests.lab import ensemble
-from tests.lab.backups import ARCHIVE, VERIFIED, newest, prefix
+from tests.lab.backups import TARBALL_SUFFIX, VERIFIED_SUFFIX, backup_key_prefix, newest_backup_name
 from tests.lab.errors import LabError
 from tests.lab.group import Group
 from tests.lab.machines import Machine
 from tests.lab.region import Region
-from tests.lab.story import record
+from tests.lab.scenario_helpers import read_cluster_record
 from tests.tools.bench import hand
 from tests.tools.bench.ensembles import USUAL, typed, wait_voting
 from tests.tools.bench.felt import felt
@@ -50,7 +50,7 @@ def copies(zk: Group, machine: Machine, name: str, samples: int, step: Step) -> 
         began = time.monotonic()
         typed(machine, "backup")
         took = time.monotonic() - began
-        (verified,) = zk.region.objects(f"{prefix(zk)}{newest(zk)}{VERIFIED}").values()
+        (verified,) = zk.region.objects(f"{backup_key_prefix(zk)}{newest_backup_name(zk)}{VERIFIED_SUFFIX}").values()
         ours.append(took - json.loads(verified)["seconds"])
     yield Figure(f"backup of {name} to S3", "s", tuple(ours), tuple(tar), "tar czf to the local disk")
 
@@ -61,7 +61,7 @@ def restores(zk: Group, name: str, samples: int, step: Step) -> Iterator[Figure]
     By hand, the archive is already on the disk, and no server must be stopped first.
     """
     ours, by_hand = [], []
-    key = f"{prefix(zk)}{newest(zk)}{ARCHIVE}"
+    key = f"{backup_key_prefix(zk)}{newest_backup_name(zk)}{TARBALL_SUFFIX}"
     with hand.servers(1, 2, 3, changes=SETTINGS) as three, tempfile.TemporaryDirectory() as folder:
         archive = Path(folder) / "x.tar.gz"
         archive.write_bytes(zk.region.objects(key)[key])
@@ -76,10 +76,12 @@ def restores(zk: Group, name: str, samples: int, step: Step) -> Iterator[Figure]
 
 def restore(zk: Group) -> float:
     """Return the seconds until all members serve as voters."""
-    machine, generation = zk.followers()[0], record(zk)["generation"]
+    machine, generation = zk.followers()[0], read_cluster_record(zk)["generation"]
     began = time.monotonic()
     command = machine.start_zkboot("restore", "--replace-live", "--confirm", zk.plan.cluster)
-    hand.wait_for(lambda: record(zk)["generation"] > generation and (answer := machine.answer()) and answer.mode == "leader")
+    hand.wait_for(
+        lambda: read_cluster_record(zk)["generation"] > generation and (answer := machine.answer()) and answer.mode == "leader"
+    )
     wait_voting(zk, 3)
     serves = time.monotonic() - began
     said, _ = command.communicate(timeout=hand.DEADLINE)

@@ -17,7 +17,7 @@ from typing import NamedTuple
 from unittest.mock import patch
 
 from tests.lab.servers import IDENTITY, Machine
-from tests.lab.stream import BACKUPS, LARGEST, STREAMS, Bucket, back_up, node_backups
+from tests.lab.stream import BACKUPS_PREFIX, MAX_ENTRY_BYTES, STREAMS_PREFIX, MemoryBucket, back_up_data_dir, make_node_backups
 from tests.lab.zk_data import SEAL_END
 from tests.tools.bench import tables
 from tests.tools.bench.figures import Figure, Figures, Step
@@ -49,7 +49,7 @@ class Used(NamedTuple):
     mib: float = 0
 
 
-class Folder(Bucket):
+class Folder(MemoryBucket):
     """A bucket in a folder."""
 
     def __init__(self, root: Path) -> None:
@@ -74,13 +74,13 @@ class Folder(Bucket):
 def generate(root: Path, znodes: int, transactions: int) -> None:
     (root / "data/version-2").mkdir(parents=True)
     tables.write_snapshot(root / f"data/version-2/snapshot.{FIRST:x}", znodes)
-    bucket, made, records = Folder(root / "bucket"), Bucket(), tables.records(znodes, FIRST)
-    back_up(made, root / "data")
+    bucket, made, records = Folder(root / "bucket"), MemoryBucket(), tables.records(znodes, FIRST)
+    back_up_data_dir(made, root / "data")
     for key, body in made.objects.items():
         bucket.put(key, body)
     for after in range(FIRST, FIRST + transactions, tables.RATE):
         bucket.put(
-            segments.build_segment_key(STREAMS, IDENTITY, after, after + tables.RATE, 1),
+            segments.build_segment_key(STREAMS_PREFIX, IDENTITY, after, after + tables.RATE, 1),
             segments.encode_segment(islice(records, tables.RATE)),
         )
 
@@ -94,13 +94,13 @@ def seed(root: Path) -> Machine:
 
 def work(job: str, root: Path) -> None:
     machine, bucket, cluster = seed(root), Folder(root / "bucket"), IDENTITY.cluster_id
-    settings = machine.settings._replace(backup=Backup(prefix=BACKUPS, bucket="bucket"))
+    settings = machine.settings._replace(backup=Backup(prefix=BACKUPS_PREFIX, bucket="bucket"))
     repository = BackupRepository.from_settings(bucket, settings)
     if job == "backup":
         with file_selection.open_consistent_files(
-            file_selection.DataFolders(*[f"{root}/data/version-2"] * 2, LARGEST), 0
+            file_selection.DataFolders(*[f"{root}/data/version-2"] * 2, MAX_ENTRY_BYTES), 0
         ) as found:
-            tarball.write_tarball(found, time.time(), LARGEST, lambda piece: None)
+            tarball.write_tarball(found, time.time(), MAX_ENTRY_BYTES, lambda piece: None)
         verify.verify_and_mark_backup(
             repository, repository.read_named_or_latest_manifest(None, ""), "", print, checksums_only=True
         )
@@ -111,13 +111,13 @@ def work(job: str, root: Path) -> None:
     elif job == "history":
         assert history_reader.read_znode_history(repository, cluster, LEAF, include_descendants=False).events
     else:
-        backups, identity, disk = node_backups(bucket, settings), IDENTITY._replace(generation=2), machine.disk
+        backups, identity, disk = make_node_backups(bucket, settings), IDENTITY._replace(generation=2), machine.disk
         newest = backups.find_newest_restorable(cluster)
         assert newest and newest.streamed
-        backups.download_to_quarantine(BACKUPS + newest.source_name, "restore", identity, 1, print, lambda: None)
+        backups.download_to_quarantine(BACKUPS_PREFIX + newest.source_name, "restore", identity, 1, print, lambda: None)
         disk.move_back_from_quarantine("restore")
         disk.build_seed_from_own_data(identity, 1, Configuration(EPOCH << 32, (machine.line(),)), EPOCH)
-        session_reset.write_reset_log(settings.node, LARGEST, EPOCH, time.time(), True, disk._contents.read())
+        session_reset.write_reset_log(settings.node, MAX_ENTRY_BYTES, EPOCH, time.time(), True, disk._contents.read())
         disk.mark_commit_point_passed()
         disk.write_server_config("super:none", False)
 
@@ -135,7 +135,7 @@ def loading(root: Path) -> Used:
     machine.server.start()
     try:
         while machine.mode() is not Mode.LEADER:
-            assert machine.server.inspect_process().running and time.monotonic() < began + LOADING, machine.last_words()
+            assert machine.server.inspect_process().running and time.monotonic() < began + LOADING, machine.log_excerpt()
             time.sleep(0.2)
         pid = (machine.root / "run/zookeeper.pid").read_text().split()[0]
         ticks = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:13]

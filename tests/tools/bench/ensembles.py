@@ -88,7 +88,7 @@ def launched(zk: Group, voters: int, cause: Callable[[], None]) -> float:
     cause()
     hand.wait_for(lambda: set(zk.machines) - before)
     (machine,) = [zk.machines[key] for key in set(zk.machines) - before]
-    hand.wait_for(lambda: ensemble.ask(machine.address))
+    hand.wait_for(lambda: ensemble.query_srvr(machine.address))
     wait_voting(zk, voters)
     return since_first_call([machine])
 
@@ -101,7 +101,7 @@ def wait_voting(zk: Group, size: int) -> None:
         if len(living) != size or not hand.all_serve(sorted(living)):
             return False
         # Client sessions at the pace of these looks would take a core from the servers that are measured.
-        leaders = [address for address in living if (answer := ensemble.ask(address)) and answer.mode == "leader"]
+        leaders = [address for address in living if (answer := ensemble.query_srvr(address)) and answer.mode == "leader"]
         return size in map(ensemble.count_voters, leaders) and {voter.address for voter in zk.voters()} == living
 
     hand.wait_for(voting)

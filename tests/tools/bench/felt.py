@@ -106,7 +106,7 @@ def writing(zk: Group, command: list[str], machine: Machine) -> Writes:
             began = time.monotonic()
             ended = began
             while ended < began + SETTLED:
-                subprocess.run(command, env=machine.typed_environment(), cwd=machine.root, check=False, capture_output=True)
+                subprocess.run(command, env=machine.shell_environment(), cwd=machine.root, check=False, capture_output=True)
                 ended = time.monotonic()
             told = json.loads(process.communicate()[0])
         finally:

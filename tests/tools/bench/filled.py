@@ -14,7 +14,7 @@ from pathlib import Path
 from kazoo.exceptions import KazooException
 
 from tests.lab import ensemble
-from tests.lab.backups import prefix
+from tests.lab.backups import backup_key_prefix
 from tests.lab.errors import LabError
 from tests.lab.group import Group
 from tests.lab.machines import Machine
@@ -79,6 +79,6 @@ def forget(zk: Group) -> None:
     Their versions are deleted too, to free memory.
     """
     s3 = zk.region.client("s3")
-    for page in s3.get_paginator("list_object_versions").paginate(Bucket=BUCKET, Prefix=prefix(zk)):
+    for page in s3.get_paginator("list_object_versions").paginate(Bucket=BUCKET, Prefix=backup_key_prefix(zk)):
         for version in (*page.get("Versions", ()), *page.get("DeleteMarkers", ())):
             s3.delete_object(Bucket=BUCKET, Key=version["Key"], VersionId=version["VersionId"])

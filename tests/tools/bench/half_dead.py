@@ -18,20 +18,20 @@ from tests.lab.errors import LabError
 from tests.lab.group import Group
 from tests.lab.machines import Machine
 from tests.lab.network import Namespaces
-from tests.lab.quorum import elections, watched_connections
+from tests.lab.quorum import count_elections, count_keepalive_connections
 from tests.lab.region import Region
-from tests.lab.settings import FASTER, merged
+from tests.lab.settings import FAST_SETTINGS, deep_merge
 from tests.tools.bench.figures import Figure, Figures, Step
 from zkboot.settings.keys import KEYS
 
 SECONDS = 400
-PRODUCTION_TIMING = {table: {key: KEYS[f"{table}.{key}"].default for key in keys} for table, keys in FASTER.items()}
+PRODUCTION_TIMING = {table: {key: KEYS[f"{table}.{key}"].default for key in keys} for table, keys in FAST_SETTINGS.items()}
 FAULTS: dict[str, tuple[str, Callable[[int], AbstractContextManager[None]]]] = {
-    "stuck-leader": ("leader", partial(faults.stuck, name=faults.REQUESTS_OF_A_LEADER)),
-    "stuck-commits": ("leader", partial(faults.stuck, name=faults.COMMITS)),
-    "stuck-follower": ("follower", partial(faults.stuck, name=faults.REQUESTS_OF_A_FOLLOWER)),
-    "hung-fsync": ("leader", partial(faults.stuck, name=faults.FSYNC)),
-    "closed-election-port": ("follower", faults.deaf),
+    "stuck-leader": ("leader", partial(faults.stall_thread, name=faults.LEADER_REQUEST_THREAD)),
+    "stuck-commits": ("leader", partial(faults.stall_thread, name=faults.COMMIT_THREAD)),
+    "stuck-follower": ("follower", partial(faults.stall_thread, name=faults.FOLLOWER_REQUEST_THREAD)),
+    "hung-fsync": ("leader", partial(faults.stall_thread, name=faults.FSYNC_THREAD)),
+    "closed-election-port": ("follower", faults.close_election_port),
 }
 SMALL_BATCHES = {"zookeeper": {"extra": {"maxBatchSize": 5}}}  # for `overload`: else one fsync empties the whole queue
 
@@ -51,7 +51,7 @@ def measure_healing(samples: int, step: Step, ailments: Sequence[str]) -> Figure
 def measure_overload(samples: int, step: Step, minutes: float) -> Figures:
     """Raises LabError if the overload has caused an election."""
     with Region(Namespaces()) as region:
-        zk = region.group(3, settings=merged(PRODUCTION_TIMING, SMALL_BATCHES))
+        zk = region.group(3, settings=deep_merge(PRODUCTION_TIMING, SMALL_BATCHES))
         zk.wait_serving(3, SECONDS)
         results = []
         for _ in range(samples):
@@ -86,9 +86,11 @@ class Overload(NamedTuple):
 
 def overload(zk: Group, seconds: float) -> Overload:
     """Slow disks and long queues restart nothing."""
-    zk.wait_until(lambda: sum(map(watched_connections, zk.living)) == 4, "both ends of both connections are watched", SECONDS)
+    zk.wait_until(
+        lambda: sum(map(count_keepalive_connections, zk.living)) == 4, "both ends of both connections are watched", SECONDS
+    )
     before, over, late, load = servers(zk), threading.Event(), 0, 0.0
-    earlier = sum(map(elections, zk.living))
+    earlier = sum(map(count_elections, zk.living))
 
     def flood(machine: Machine) -> None:
         while not over.wait(0.1):
@@ -104,13 +106,13 @@ def overload(zk: Group, seconds: float) -> Overload:
             slow.callback(thread.join)
         slow.callback(over.set)
         for pid in before.values():
-            slow.enter_context(faults.stuck(pid, faults.FSYNC, 0.01))
+            slow.enter_context(faults.stall_thread(pid, faults.FSYNC_THREAD, 0.01))
         end = time.monotonic() + seconds
         while time.monotonic() < end:
             late += not writes(zk, zk.living[late % 3])
             load = max(load, os.getloadavg()[0])
             assert servers(zk) == before
-    return Overload(late, sum(map(elections, zk.living)) - earlier, load)
+    return Overload(late, sum(map(count_elections, zk.living)) - earlier, load)
 
 
 def all_write(zk: Group) -> bool:

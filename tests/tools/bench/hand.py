@@ -15,8 +15,8 @@ from typing import Any
 
 from tests.lab import ensemble
 from tests.lab.errors import LabError
-from tests.lab.region import LAB
-from tests.lab.settings import settings, zookeeper_home
+from tests.lab.region import LAB_DIR
+from tests.lab.settings import machine_settings, zookeeper_home
 
 PASSWORD = "by-hand"
 DIGEST = base64.b64encode(hashlib.sha1(f"super:{PASSWORD}".encode()).digest()).decode()
@@ -48,7 +48,7 @@ class Server:
         self.address = f"127.{20 + os.getpid() % 40}.{os.getpid() // 40 % 250}.{next(_hosts)}"
         self.folder = folder / str(number)
         self.process: subprocess.Popen[bytes] | None = None
-        self.zookeeper = settings("by-hand", {}, folder, changes)["zookeeper"]
+        self.zookeeper = machine_settings("by-hand", {}, folder, changes)["zookeeper"]
         self.more = ""  # additional lines of zoo.cfg
         self.archive: str = self.zookeeper["shared_archive"]
 
@@ -90,8 +90,8 @@ class Server:
 @contextmanager
 def servers(*numbers: int, changes: Mapping[str, Any] = NO_CHANGES) -> Iterator[list[Server]]:
     """Yield servers that are not started yet. Servers that still run at the end are killed."""
-    LAB.mkdir(exist_ok=True)
-    with tempfile.TemporaryDirectory(prefix="bench-", dir=LAB) as folder:
+    LAB_DIR.mkdir(exist_ok=True)
+    with tempfile.TemporaryDirectory(prefix="bench-", dir=LAB_DIR) as folder:
         made = [Server(Path(folder), number, changes) for number in numbers]
         try:
             yield made
@@ -120,7 +120,7 @@ def join(newcomer: Server, members: Sequence[Server], leaving: Sequence[Server] 
 def lead_alone(server: Server) -> None:
     """Start the only member. Return when it leads and has acknowledged a write."""
     server.start()
-    wait_for(lambda: (answer := ensemble.ask(server.address)) and answer.mode == "leader")
+    wait_for(lambda: (answer := ensemble.query_srvr(server.address)) and answer.mode == "leader")
     with ensemble.client(server.address) as client:
         client.create("/alone")
 
@@ -132,7 +132,7 @@ def reconfigure(through: Server, joining: str | None, leaving: str | None) -> No
 
 
 def all_serve(addresses: Sequence[str]) -> bool:
-    return all(ensemble.ask(address) for address in addresses)
+    return all(ensemble.query_srvr(address) for address in addresses)
 
 
 def wait_for(condition: Callable[[], object]) -> None:

@@ -23,12 +23,12 @@ from tests.lab.iam import ACCOUNT, PARTITION
 from tests.lab.ledger import Ledger
 from tests.lab.machines import Machine
 from tests.lab.network import Namespaces
-from tests.lab.quorum import watched_connections
-from tests.lab.region import LAB, Region
+from tests.lab.quorum import count_keepalive_connections
+from tests.lab.region import LAB_DIR, Region
 from tests.lab.restores import CONFIRM
-from tests.lab.settings import merged
-from tests.lab.story import record
-from tests.lab.survivors import all_reported
+from tests.lab.scenario_helpers import read_cluster_record
+from tests.lab.settings import deep_merge
+from tests.lab.survivors import have_all_reported
 from tests.tools.bench import hand, tables
 from tests.tools.bench.ensembles import DEADLINE, typed
 from tests.tools.bench.figures import Figure, Figures, Step
@@ -41,7 +41,7 @@ AGAINST = "a raw server loads the tree and leads"
 
 
 def host(zk: Group) -> None:
-    wait(zk, lambda: all(map(watched_connections, zk.followers())), "zkboot has seen the connections")
+    wait(zk, lambda: all(map(count_keepalive_connections, zk.followers())), "zkboot has seen the connections")
     (leader := zk.leader()).power_cut()
     wait(zk, lambda: "leader" in zk.modes().values(), "another server leads")
     leader.power_on()
@@ -121,7 +121,7 @@ def play(zk: Group, event: Event, ledgers: list[Ledger]) -> Cost:
     with Ledger(zk, earlier=ledgers) as ledger:
         ledger.wait_writing(DEADLINE)
         settle(zk)
-        victims, generation = [zk.leader(), *zk.followers()][: event.terminated], record(zk)["generation"]
+        victims, generation = [zk.leader(), *zk.followers()][: event.terminated], read_cluster_record(zk)["generation"]
         old, before = list(zk.machines.values()), leaders(zk)
         with ledger.event(event.what):
             event.do(zk)
@@ -152,7 +152,7 @@ def last_report(zk: Group, machine: Machine) -> float:
     for version in keys.getlist(report_key(zk.plan.cluster, machine.instance_id), []):
         if hasattr(version, "value") and json.loads(version.value).get("last"):
             return version.last_modified.replace(tzinfo=UTC).timestamp()
-    raise LabError(f"{machine} has ended without a last report\n{machine.last_words()}")
+    raise LabError(f"{machine} has ended without a last report\n{machine.log_excerpt()}")
 
 
 def switched_off(machine: Machine) -> float:
@@ -174,15 +174,15 @@ def leaders(zk: Group) -> int:
 
 @contextmanager
 def generated(znodes: int) -> Iterator[Path]:
-    LAB.mkdir(exist_ok=True)
-    with tempfile.TemporaryDirectory(prefix="bench-", dir=LAB) as folder:
+    LAB_DIR.mkdir(exist_ok=True)
+    with tempfile.TemporaryDirectory(prefix="bench-", dir=LAB_DIR) as folder:
         tables.write_snapshot(snapshot := Path(folder, "snapshot.1"), znodes)
         yield snapshot
 
 
 def settings_for(znodes: int) -> dict[str, Any]:
     """The heap has 1 GiB for each million znodes."""
-    return merged(SHIPPED, {"zookeeper": {"heap": f"{max(256, znodes * 1024 // 1_000_000)}m"}})
+    return deep_merge(SHIPPED, {"zookeeper": {"heap": f"{max(256, znodes * 1024 // 1_000_000)}m"}})
 
 
 def by_hand(snapshot: Path, znodes: int) -> float:
@@ -227,8 +227,12 @@ def settle(zk: Group) -> None:
 
 
 def wait_whole(zk: Group, size: int, generation: int) -> None:
-    wait(zk, lambda: (now := record(zk)) and now["generation"] >= generation and now["state"] == "created", "it is created")
-    wait(zk, lambda: zk.in_service(size) and zk.serving(size) and all_reported(zk, zk.living), "all serve")
+    wait(
+        zk,
+        lambda: (now := read_cluster_record(zk)) and now["generation"] >= generation and now["state"] == "created",
+        "it is created",
+    )
+    wait(zk, lambda: zk.in_service(size) and zk.serving(size) and have_all_reported(zk, zk.living), "all serve")
 
 
 def wait(zk: Group, condition: Callable[[], object], what: str) -> None:

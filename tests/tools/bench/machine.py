@@ -6,7 +6,7 @@ import re
 import subprocess
 from pathlib import Path
 
-from tests.lab.settings import FASTER, zookeeper_home
+from tests.lab.settings import FAST_SETTINGS, zookeeper_home
 
 
 def describe() -> dict[str, str]:
@@ -20,7 +20,9 @@ def describe() -> dict[str, str]:
         "java": java(),
         "zookeeper": next(zookeeper_home().glob("lib/zookeeper-[0-9]*.jar")).stem.removeprefix("zookeeper-"),
         "load at the beginning": f"{one:.2f} {five:.2f} {fifteen:.2f}",
-        "faster than production": ", ".join(f"{name} {value}" for table in FASTER.values() for name, value in dict(table).items())
+        "faster than production": ", ".join(
+            f"{name} {value}" for table in FAST_SETTINGS.values() for name, value in dict(table).items()
+        )
         + " (tick_time in ms, the servers by hand too)",
     }
 

@@ -4,7 +4,7 @@ from collections import Counter
 from typing import NamedTuple
 from unittest.mock import patch
 
-from tests.lab.sim.quick import in_turn
+from tests.lab.sim.speed_patches import read_sequentially
 from tests.tools.bench.figures import Figure, Figures, Step
 from tests.tools.bench.scale_world import Ensemble, ensemble, other_clusters
 from zkboot import parallel
@@ -71,6 +71,6 @@ def cost(of: Ensemble, serves: bool) -> Cost:
 
 
 def take_turn(of: Ensemble, world: World) -> None:
-    with patch.object(parallel, "map_in_threads", in_turn):  # one thread, because `Asked` counts without a lock
+    with patch.object(parallel, "map_in_threads", read_sequentially):  # one thread, because `Asked` counts without a lock
         found = run_cycle(world, of.node.settings)
     assert found.decision.action in (Action.HEALTHY, Action.WAIT) and found.observation is not None, found.message

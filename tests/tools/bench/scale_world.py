@@ -12,7 +12,7 @@ from moto.autoscaling.models import FakeAutoScalingGroup
 from moto.ec2.models.instances import Instance
 from moto.s3.models import s3_backends
 
-from tests.lab.aws import CLUSTER, IDLE, Node, node_of
+from tests.lab.aws import CLUSTER, IDLE_COMMAND, AwsNode, make_aws_node
 from tests.lab.iam import ACCOUNT, PARTITION
 from tests.lab.region import BUCKET, Region
 from zkboot.aws import credentials
@@ -58,7 +58,7 @@ class Crowd(Region):
 class Asked:
     """The node's store and group, with a count of the bytes in all bodies."""
 
-    def __init__(self, node: Node) -> None:
+    def __init__(self, node: AwsNode) -> None:
         self._node = node
         self.bytes = 0
 
@@ -145,9 +145,11 @@ class Ensemble:
     def __init__(self, region: Region, size: int) -> None:
         get_shared_clients.cache_clear()  # the next region uses the same addresses with other credentials
         credentials.clear_credentials_cache()
-        group = region.group(size, name="zk", cluster=CLUSTER, command=IDLE, heartbeat_timeout=3600, max_size=size, hooks=False)
+        group = region.group(
+            size, name="zk", cluster=CLUSTER, command=IDLE_COMMAND, heartbeat_timeout=3600, max_size=size, hooks=False
+        )
         region.wait_until(lambda: len(group.asg.instance_states) == size, "the group has its instances", 120)
-        self.node: Node = node_of(region, group, next(iter(group.machines.values())), {})
+        self.node: AwsNode = make_aws_node(region, group, next(iter(group.machines.values())), {})
         states = {state.instance.id: state.instance for state in group.asg.instance_states}
         own = self.node.machine.instance_id
         instances = [states.pop(own), *states.values()]

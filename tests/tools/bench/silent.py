@@ -23,16 +23,16 @@ from kazoo.handlers.threading import KazooTimeoutError
 
 from tests.lab import ensemble
 from tests.lab.group import Group
-from tests.lab.isolation import ip
-from tests.lab.network import ENDLESS_ARP, Namespaces
-from tests.lab.quorum import watched_connections
+from tests.lab.isolation import run_ip_commands
+from tests.lab.network import ENDLESS_ARP_COMMAND, Namespaces
+from tests.lab.quorum import count_keepalive_connections
 from tests.lab.region import Region
-from tests.lab.settings import FASTER
-from tests.lab.story import LONG
+from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS
+from tests.lab.settings import FAST_SETTINGS
 from tests.tools.bench.figures import Figure, Figures, Step
 from zkboot.settings.keys import Timing, Zookeeper
 
-CHANGED_BY_THE_LAB = (*FASTER["zookeeper"], "heap", "jvm_flags", "tls")
+CHANGED_BY_THE_LAB = (*FAST_SETTINGS["zookeeper"], "heap", "jvm_flags", "tls")
 SHIPPED = {"zookeeper": {key: getattr(Zookeeper(), key) for key in CHANGED_BY_THE_LAB}, "timing": Timing()._asdict()}
 NO_ETCD = (
     "There is no etcd on the PATH, so zkboot is measured alone. To get it:"
@@ -65,12 +65,14 @@ def silent(samples: int, step: Step) -> Figures:
 
 
 def of_zkboot(zk: Group, calm: float) -> float:
-    zk.wait_serving(3, LONG)
+    zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
     leader, followers = zk.leader(), zk.followers()
-    zk.wait_until(lambda: all(map(watched_connections, followers)), "zkboot has seen the new connections", LONG)
+    zk.wait_until(
+        lambda: all(map(count_keepalive_connections, followers)), "zkboot has seen the new connections", LONG_TIMEOUT_SECONDS
+    )
     seconds = pause(zk.region, [zookeeper_writer(machine.address) for machine in followers], calm, leader.power_cut)
     leader.power_on()
-    zk.wait_serving(3, LONG)  # its start would slow down the next sample
+    zk.wait_serving(3, LONG_TIMEOUT_SECONDS)  # its start would slow down the next sample
     return seconds
 
 
@@ -156,7 +158,7 @@ class Etcd:
         pid, own = self._process.pid, os.readlink("/proc/thread-self/ns/net")
         self._region.wait_until(lambda: os.readlink(f"/proc/{pid}/ns/net") != own, "etcd's host has a network namespace")
         self._network.wire(pid, self._address)
-        ip(ENDLESS_ARP.format("eth0"), prefix=self._network.typed(pid, ()))
+        run_ip_commands(ENDLESS_ARP_COMMAND.format("eth0"), prefix=self._network.typed(pid, ()))
         assert self._process.stdin is not None
         with self._process.stdin as go_on:
             go_on.write(b"\n")

@@ -11,13 +11,13 @@ from collections.abc import Iterator
 from itertools import count
 from pathlib import Path
 
-from tests.lab.zk_data import SEAL_END, text, znode
+from tests.lab.zk_data import SEAL_END, pack_string, pack_znode
 from zkboot.zookeeper.file_formats import data_files
 from zkboot.zookeeper.file_formats.transactions import CREATE, DELETE, INT, MULTI, SET_DATA, TXN_HEADER_STRUCT
 
 TABLES = [f"/clickhouse/tables/shard-01/table-{number:03}" for number in range(100)]
 FOLDERS = ("log", "blocks", "first-parts", "second-parts")
-OPEN = struct.pack(">ii", 1, 31) + text("world") + text("anyone")
+OPEN = struct.pack(">ii", 1, 31) + pack_string("world") + pack_string("anyone")
 SESSION = 1 << 56
 RATE = 5000  # transactions a second
 
@@ -35,14 +35,14 @@ def rows(znodes: int) -> int:
 def write_snapshot(path: Path, znodes: int) -> None:
     def pieces() -> Iterator[bytes]:
         yield struct.pack(">4siqiqii", b"ZKSN", 2, -1, 1, SESSION, 40_000, 0)
-        yield from map(znode, ("", "/zookeeper", "/zookeeper/config", "/zookeeper/quota"))
-        yield from (znode(TABLES[0].rsplit("/", up)[0]) for up in (3, 2, 1))
+        yield from map(pack_znode, ("", "/zookeeper", "/zookeeper/config", "/zookeeper/quota"))
+        yield from (pack_znode(TABLES[0].rsplit("/", up)[0]) for up in (3, 2, 1))
         for table in TABLES:
-            yield from (znode(table + name) for name in ("", "/locks", "/queue", "/pointer"))
+            yield from (pack_znode(table + name) for name in ("", "/locks", "/queue", "/pointer"))
             for folder in FOLDERS:
                 entries = (entry(table, folder, number) for number in range(rows(znodes)))
-                yield znode(f"{table}/{folder}") + b"".join(znode(name, data.encode()) for name, data in entries)
-        yield text("/")
+                yield pack_znode(f"{table}/{folder}") + b"".join(pack_znode(name, data.encode()) for name, data in entries)
+        yield pack_string("/")
 
     checksum = 1
     with path.open("wb") as file:
@@ -55,15 +55,15 @@ def write_snapshot(path: Path, znodes: int) -> None:
 def insert(table: str, number: int, oldest: int) -> list[list[tuple[int, bytes]]]:
     def create(folder: str) -> tuple[int, bytes]:
         path, data = entry(table, folder, number)
-        return CREATE, text(path) + text(data) + OPEN + struct.pack(">?i", folder == "locks", number + 1)
+        return CREATE, pack_string(path) + pack_string(data) + OPEN + struct.pack(">?i", folder == "locks", number + 1)
 
     def delete(folder: str, which: int = number) -> tuple[int, bytes]:
-        return DELETE, text(f"{table}/{folder}/part-{which:010}")
+        return DELETE, pack_string(f"{table}/{folder}/part-{which:010}")
 
     return [
         [create("locks")],
         [*map(create, FOLDERS[:3]), delete("locks")],
-        [create("queue"), (SET_DATA, text(f"{table}/pointer") + text(str(number)) + INT.pack(oldest + 1))],
+        [create("queue"), (SET_DATA, pack_string(f"{table}/pointer") + pack_string(str(number)) + INT.pack(oldest + 1))],
         [create(FOLDERS[3]), delete("queue")],
         [delete(folder, oldest) for folder in FOLDERS],
     ]

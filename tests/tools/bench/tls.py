@@ -48,7 +48,7 @@ def measure(secure: bool) -> tuple[float, ...]:
         for server in three:
             server.prepare([other.line() for other in three])
         quorum = seconds(lambda: start(*three))
-        modes = {server: answer.mode for server in three if (answer := ensemble.ask(server.address))}
+        modes = {server: answer.mode for server in three if (answer := ensemble.query_srvr(server.address))}
         leader, follower = (next(server for server in three if modes[server] == mode) for mode in ("leader", "follower"))
         follower.kill()
         restart = seconds(lambda: start(follower))

@@ -10,7 +10,7 @@ import statistics
 import tempfile
 from pathlib import Path
 
-from tests.lab.region import LAB
+from tests.lab.region import LAB_DIR
 from tests.lab.settings import zookeeper_home
 from tests.tools.bench import hand, tables, tls
 from tests.tools.bench.figures import Figure, Figures, Step
@@ -42,8 +42,8 @@ WHAT = {
 
 def tuned(samples: int, step: Step, znodes: int = ZNODES) -> Figures:
     """More samples make one longer run. A median of short runs would hide the snapshots, which are rare and slow."""
-    LAB.mkdir(exist_ok=True)
-    with tempfile.TemporaryDirectory(prefix="bench-", dir=LAB) as folder:
+    LAB_DIR.mkdir(exist_ok=True)
+    with tempfile.TemporaryDirectory(prefix="bench-", dir=LAB_DIR) as folder:
         tables.write_snapshot(snapshot := Path(folder, "snapshot.1"), znodes)
         ours, theirs = (measure(snapshot, znodes, by_zkboot, samples, step) for by_zkboot in (True, False))
     for (what, unit), one, other in zip(WHAT.items(), ours, theirs, strict=True):

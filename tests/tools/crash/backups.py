@@ -4,12 +4,20 @@ import os
 import time
 from contextlib import closing
 
-from tests.lab.backups import VERIFIED, names, newest, prefix, remove, spoil, unfinished
+from tests.lab.backups import (
+    VERIFIED_SUFFIX,
+    backup_key_prefix,
+    corrupt_backup,
+    count_unfinished_uploads,
+    delete_backup,
+    list_backup_names,
+    newest_backup_name,
+)
 from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET
 from tests.lab.journal import Journald
 from tests.lab.machines import Machine
 from tests.lab.region import BUCKET, REGION
-from tests.lab.story import delete_record, record
+from tests.lab.scenario_helpers import delete_record, read_cluster_record
 from tests.tools.crash.scene import KILLED, Scene
 from zkboot.errors import EXIT_FAILED
 from zkboot.model import ClusterIdentity, QuarantineEntry
@@ -31,7 +39,7 @@ def copy_of_all(scene: Scene) -> str:
     The leader makes it, because it has every acknowledged write. No client may write meanwhile.
     """
     backup(scene, scene.zk.leader())
-    return newest(scene.zk)
+    return newest_backup_name(scene.zk)
 
 
 # --- making
@@ -46,13 +54,15 @@ def a_backup_is_made(scene: Scene) -> None:
 
 def only_whole_backups(scene: Scene) -> None:
     """Check that no remains of unfinished backups are left, and that the newest finished one is verified."""
-    assert unfinished(scene.zk) == 0 and newest(scene.zk) in names(scene.zk, VERIFIED)
+    assert count_unfinished_uploads(scene.zk) == 0 and newest_backup_name(scene.zk) in list_backup_names(
+        scene.zk, VERIFIED_SUFFIX
+    )
 
 
 def an_unfinished_backup_is_aborted(scene: Scene) -> None:
     machine = scene.zk.followers()[0]
     machine.stop_at_step("after:begin upload:kill")
-    assert machine.zkboot("backup").returncode == KILLED and unfinished(scene.zk) == 1
+    assert machine.zkboot("backup").returncode == KILLED and count_unfinished_uploads(scene.zk) == 1
     scene.arm(machine)
     backup(scene, machine)
     only_whole_backups(scene)
@@ -62,12 +72,12 @@ def a_backup_is_still_current(scene: Scene) -> None:
     machine = scene.zk.followers()[0]
     with scene.ledger.rest():
         backup(scene, machine)
-        before = names(scene.zk)
+        before = list_backup_names(scene.zk)
         scene.arm(machine)
         said = backup(scene, machine)
         # A member that was off has joined again meanwhile, and this is a write.
         assert "nothing was written since backup" in said or any(order.how == "power" for order in scene.orders), said
-    assert before <= names(scene.zk)
+    assert before <= list_backup_names(scene.zk)
     only_whole_backups(scene)
 
 
@@ -84,12 +94,12 @@ def a_cold_backup_is_made(scene: Scene) -> None:
 def a_damaged_backup_is_read_back(scene: Scene) -> None:
     zk, machine = scene.zk, scene.zk.followers()[0]
     backup(scene, machine)
-    name = newest(zk)
-    zk.region.client("s3").put_object(Bucket=BUCKET, Key=f"{prefix(zk)}{name}.tar.gz", Body=b"gone")
+    name = newest_backup_name(zk)
+    zk.region.client("s3").put_object(Bucket=BUCKET, Key=f"{backup_key_prefix(zk)}{name}.tar.gz", Body=b"gone")
     scene.arm(machine)
     assert "the archive is shorter" in scene.typed(machine, "verify", name, ends_with=EXIT_FAILED)
     assert "DAMAGED" in machine.zkboot("backups").stdout
-    remove(zk, name)
+    delete_backup(zk, name)
 
 
 def a_backup_is_drilled(scene: Scene) -> None:
@@ -97,7 +107,7 @@ def a_backup_is_drilled(scene: Scene) -> None:
     backup(scene, machine)
     scene.arm(machine)
     assert "drilled" in scene.typed(machine, "verify", "--drill")
-    assert newest(scene.zk) in names(scene.zk, ".drilled.json")
+    assert newest_backup_name(scene.zk) in list_backup_names(scene.zk, ".drilled.json")
 
 
 def a_backup_is_copied(scene: Scene) -> None:
@@ -111,8 +121,10 @@ def a_backup_is_copied(scene: Scene) -> None:
     scene.arm(machine)
     backup(scene, machine, "--set", f"backup.copy_bucket={COPIES}", "--set", "backup.copy_profile=copies")
     machine.set_environment(AWS_SHARED_CREDENTIALS_FILE=None)
-    name = newest(zk)
-    assert {f"{prefix(zk)}{name}{VERIFIED}", f"{prefix(zk)}{name}.tar.gz"} <= scene.region.objects(prefix(zk), COPIES).keys()
+    name = newest_backup_name(zk)
+    assert {f"{backup_key_prefix(zk)}{name}{VERIFIED_SUFFIX}", f"{backup_key_prefix(zk)}{name}.tar.gz"} <= scene.region.objects(
+        backup_key_prefix(zk), COPIES
+    ).keys()
 
 
 def old_backups_are_deleted(scene: Scene) -> None:
@@ -122,12 +134,12 @@ def old_backups_are_deleted(scene: Scene) -> None:
     """
     zk, machine = scene.zk, scene.zk.followers()[0]
     backup(scene, machine)
-    old = newest(zk)
+    old = newest_backup_name(zk)
     scene.until_writing()
     backup(scene, machine)
     scene.arm(machine)
     scene.typed(machine, "prune", *(word for rule in KEEP_ONE for word in ("--set", rule)))
-    assert old not in names(zk) and len(names(zk)) == 1
+    assert old not in list_backup_names(zk) and len(list_backup_names(zk)) == 1
     only_whole_backups(scene)
 
 
@@ -136,7 +148,7 @@ def an_archive_is_deleted(scene: Scene) -> None:
 
     However the timer's run was stopped, it looks again.
     """
-    machine, whose = scene.zk.followers()[0], record(scene.zk)
+    machine, whose = scene.zk.followers()[0], read_cluster_record(scene.zk)
     folder = machine.root / "vol/archive"
     archives = Quarantine(f"{machine.root}/vol/data", f"{machine.root}/vol/data", f"{machine.root}/etc/zookeeper")
     os.makedirs(archives.create_empty_entry_folders("long-ago")[0])
@@ -164,7 +176,7 @@ def all_disks_are_lost(scene: Scene) -> None:
             machine.power_on()
         scene.until_met()
         scene.until_serving(3)
-    assert name in record(zk)["source"]
+    assert name in read_cluster_record(zk)["source"]
 
 
 def all_is_lost_but_the_backups(scene: Scene) -> None:
@@ -180,9 +192,9 @@ def all_is_lost_but_the_backups(scene: Scene) -> None:
         new = scene.until(lambda: len(zk.living) == 3 and zk.living, "three are launched")
         scene.until(lambda: all(machine.said("halted: .* has no record") for machine in new), "they halt")
         scene.arm(new[0])
-        scene.typed(new[0], "restore", "--confirm", zk.plan.cluster, done=lambda: record(zk))
+        scene.typed(new[0], "restore", "--confirm", zk.plan.cluster, done=lambda: read_cluster_record(zk))
         scene.until_serving(3)
-    assert name in record(zk)["source"]
+    assert name in read_cluster_record(zk)["source"]
 
 
 def the_group_goes_to_zero_and_comes_back(scene: Scene) -> None:
@@ -205,16 +217,16 @@ def give_one_up(scene: Scene) -> None:
 
     The seed finds the damage before it changes its disk, and all members keep their data.
     """
-    zk, before, machine = scene.zk, record(scene.zk)["generation"], scene.zk.followers()[0]
+    zk, before, machine = scene.zk, read_cluster_record(scene.zk)["generation"], scene.zk.followers()[0]
     backup(scene, machine)
-    name = newest(zk)
-    spoil(zk, name)
+    name = newest_backup_name(zk)
+    corrupt_backup(zk, name)
     scene.arm(machine)
     command = ("restore", name, "--replace-live", "--confirm", zk.plan.cluster)
-    scene.typed(machine, *command, done=lambda: record(zk)["generation"] > before, ends_with=EXIT_FAILED)
+    scene.typed(machine, *command, done=lambda: read_cluster_record(zk)["generation"] > before, ends_with=EXIT_FAILED)
     scene.until_generation(before + 1)
     scene.until_serving(3)
-    remove(zk, name)
+    delete_backup(zk, name)
 
 
 # --- logs

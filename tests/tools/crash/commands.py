@@ -1,9 +1,9 @@
 """Stories in which an operator types a command for the ensemble, and types it again if it was killed."""
 
-from tests.lab.backups import newest
+from tests.lab.backups import newest_backup_name
 from tests.lab.group import Group
 from tests.lab.machines import Machine
-from tests.lab.story import LONG, forget_zkboot, nobody_serves, record
+from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, nobody_serves, read_cluster_record, remove_zkboot_state
 from tests.tools.crash.backups import copy_of_all
 from tests.tools.crash.scene import AGAIN, Scene
 from zkboot.errors import EXIT_HALTED
@@ -18,13 +18,13 @@ def reseed_over_a_live_ensemble(scene: Scene) -> None:
 
     No client writes meanwhile, because the command would give up the writes of the others while the chosen member is off.
     """
-    zk, before = scene.zk, record(scene.zk)["generation"]
+    zk, before = scene.zk, read_cluster_record(scene.zk)["generation"]
     chosen = zk.followers()[0]
     with scene.ledger.rest():
         scene.until(lambda: holds_all(zk, chosen), f"{chosen} holds every write")
         scene.arm(*zk.living)
         command = ("reseed", "--replace-live", *confirm(zk))
-        scene.typed(chosen, *command, done=lambda: record(zk)["generation"] > before)
+        scene.typed(chosen, *command, done=lambda: read_cluster_record(zk)["generation"] > before)
         scene.until_met()
         scene.until_serving(3)
 
@@ -41,10 +41,12 @@ def reseed_is_withdrawn(scene: Scene) -> None:
     silent, typing, other = zk.living
     silent.power_cut()
     command = typing.start_zkboot("reseed", "--replace-live", *confirm(zk))
-    scene.until(lambda: record(zk)["intent"] and nobody_serves(zk), "the intent stands, and every living member stops")
+    scene.until(
+        lambda: read_cluster_record(zk)["intent"] and nobody_serves(zk), "the intent stands, and every living member stops"
+    )
     scene.arm(other)
-    scene.typed(other, "reseed", "--abort", done=lambda: record(zk)["intent"] is None)
-    assert command.wait(LONG) != 0
+    scene.typed(other, "reseed", "--abort", done=lambda: read_cluster_record(zk)["intent"] is None)
+    assert command.wait(LONG_TIMEOUT_SECONDS) != 0
     silent.power_on()
 
 
@@ -62,7 +64,7 @@ def the_servers_are_restarted(scene: Scene) -> None:
     scene.arm(*zk.living)
     scene.typed(zk.followers()[0], "restart", *confirm(zk))
     scene.until_met()
-    scene.until(lambda: "restart" not in record(zk), "all have had their turn")
+    scene.until(lambda: "restart" not in read_cluster_record(zk), "all have had their turn")
     scene.until_serving(3)
     assert all(machine.server_pid != pid for machine, pid in before.items())
 
@@ -73,7 +75,7 @@ def the_servers_are_restarted(scene: Scene) -> None:
 def an_ensemble_of_others_is_adopted(scene: Scene) -> None:
     """Adopt one member after the other, all with orders. The first writes the record, and the others find it."""
     scene.arm(*scene.zk.living)
-    forget_zkboot(scene.zk)
+    remove_zkboot_state(scene.zk)
     for machine in scene.zk.living:
         adopt(scene, machine)
 
@@ -85,11 +87,11 @@ def a_member_that_was_not_listed_is_adopted(scene: Scene) -> None:
     """
     first, second, last = scene.zk.living
     scene.arm(last)
-    forget_zkboot(scene.zk)
+    remove_zkboot_state(scene.zk)
     with scene.region.unlisted(last, first):
         adopt(scene, first)
     adopt(scene, second)
-    assert last.instance_id not in [claim["instance_id"] for claim in record(scene.zk)["members"].values()]
+    assert last.instance_id not in [claim["instance_id"] for claim in read_cluster_record(scene.zk)["members"].values()]
     adopt(scene, last)
 
 
@@ -123,8 +125,8 @@ def the_group_is_another(scene: Scene) -> None:
         first = new.living[0]
         scene.until(lambda: first.said("halted: "), "it finds that the record is of another group")
         scene.arm(first)
-        follows = lambda: record(new)["scope"]["group"] == "zk-again"  # noqa: E731
+        follows = lambda: read_cluster_record(new)["scope"]["group"] == "zk-again"  # noqa: E731
         scene.typed(first, "adopt", *confirm(new), done=follows)
         scene.zk = new
         scene.until_serving(3)
-        assert newest(new) in record(new)["source"]
+        assert newest_backup_name(new) in read_cluster_record(new)["source"]

@@ -3,10 +3,10 @@
 from pathlib import Path
 
 from tests.lab.machines import Machine
-from tests.lab.settings import merged
+from tests.lab.scenario_helpers import delete_record, hide_disk, nobody_serves, read_cluster_record, read_reports, return_disk
+from tests.lab.settings import deep_merge
 from tests.lab.sim.members import tear_logs
-from tests.lab.story import delete_record, hide_disk, nobody_serves, record, reports, return_disk
-from tests.lab.user_data import zkboot_toml
+from tests.lab.user_data import render_zkboot_toml
 from tests.tools.crash.commands import confirm
 from tests.tools.crash.scene import Scene
 
@@ -15,7 +15,7 @@ def a_disk_is_damaged(scene: Scene) -> None:
     follower = scene.zk.followers()[0]
     # The former case may have used the same member. If it has already reported `joining`, it does not report this again when it
     # joins.
-    scene.until(lambda: reports(scene.zk)[follower.instance_id]["holds"] == "data", "it has reported what it holds")
+    scene.until(lambda: read_reports(scene.zk)[follower.instance_id]["holds"] == "data", "it has reported what it holds")
     follower.power_cut()
     damage(follower)
     scene.arm(follower)
@@ -51,7 +51,7 @@ def a_joiners_disk_is_damaged_while_nobody_serves(scene: Scene) -> None:
     scene.arm(damaged)
     damaged.power_on()
     whole.power_on()
-    scene.until(lambda: reports(scene.zk)[damaged.instance_id]["holds"] == "empty", "it is archived, and reported empty")
+    scene.until(lambda: read_reports(scene.zk)[damaged.instance_id]["holds"] == "empty", "it is archived, and reported empty")
     scene.until_met()
     late.power_on()
 
@@ -63,11 +63,11 @@ def an_empty_promise_is_taken_back(scene: Scene) -> None:
     hide_disk(machine)
     scene.arm(machine)
     machine.power_on()
-    scene.until(lambda: reports(scene.zk)[machine.instance_id]["holds"] == "empty", "it promises to stay stopped")
+    scene.until(lambda: read_reports(scene.zk)[machine.instance_id]["holds"] == "empty", "it promises to stay stopped")
     machine.power_cut()
     return_disk(machine)
     scene.power_on(machine)
-    scene.until(lambda: reports(scene.zk)[machine.instance_id]["holds"] == "data", "the promise is taken back")
+    scene.until(lambda: read_reports(scene.zk)[machine.instance_id]["holds"] == "data", "the promise is taken back")
     scene.until_met()
     for one in others:
         one.power_on()
@@ -87,7 +87,7 @@ def a_volume_never_comes_back(scene: Scene) -> None:
     sick = scene.zk.followers()[0]
     sick.power_cut()
     sick.unmount_volume()
-    (sick.root / "etc/zkboot.toml").write_text(zkboot_toml(merged(sick.settings, {"ensemble": {"replace_after": 5}})))
+    (sick.root / "etc/zkboot.toml").write_text(render_zkboot_toml(deep_merge(sick.settings, {"ensemble": {"replace_after": 5}})))
     sick.power_on()
     scene.until(lambda: scene.region.ec2_state(sick) == "terminated", "it has gone")
 
@@ -96,7 +96,7 @@ def the_record_is_deleted(scene: Scene) -> None:
     scene.arm(*scene.zk.living)
     delete_record(scene.zk)
     scene.zk.followers()[0].kill_server()
-    scene.until(lambda: record(scene.zk), "the record is written again")
+    scene.until(lambda: read_cluster_record(scene.zk), "the record is written again")
 
 
 def a_majority_is_terminated(scene: Scene) -> None:

@@ -1,6 +1,6 @@
 """Stories in which machines are launched, replaced, promoted and terminated."""
 
-from tests.lab.story import record, reports
+from tests.lab.scenario_helpers import read_cluster_record, read_reports
 from tests.tools.crash.scene import Scene
 
 
@@ -17,7 +17,7 @@ def the_seed_is_lost_when_it_is_named(scene: Scene) -> None:
     for machine in scene.until(lambda: len(zk.living) == 3 and zk.living, "three machines are launched"):
         machine.stop_at_step("after:create:pause")
     scene.until(lambda: any(machine.stopped_at_step for machine in zk.living), "one is named the seed")
-    seed = next(machine for machine in zk.living if machine.instance_id == record(zk)["seed"])
+    seed = next(machine for machine in zk.living if machine.instance_id == read_cluster_record(zk)["seed"])
     others = [machine for machine in zk.living if machine is not seed]
     scene.arm(*others)
     for machine in others:
@@ -51,7 +51,7 @@ def one_is_replaced_that_ec2_forgets(scene: Scene) -> None:
     leader = scene.zk.leader()
     scene.arm(leader)
     with scene.region.unlisted(gone):
-        scene.typed(leader, "bootstrap", done=lambda: gone.instance_id not in reports(scene.zk))
+        scene.typed(leader, "bootstrap", done=lambda: gone.instance_id not in read_reports(scene.zk))
         scene.until_met()
 
 
@@ -117,12 +117,12 @@ def a_canary_is_not_wanted_any_more(scene: Scene) -> None:
     """Change a setting, and take the change back while the first instance that has it is compared with the others."""
     zk, former = scene.zk, scene.zk.plan.settings
     before = zk.living
-    zk.new_version({**former, "timing": {"canary": 900}})
+    zk.new_launch_template_version({**former, "timing": {"canary": 900}})
     zk.refresh()
     (canary,) = scene.until(lambda: [machine for machine in zk.living if machine not in before], "the canary is launched")
     scene.until(lambda: canary.said("is compared with the others"), "it is compared")
     scene.arm(canary)
-    zk.new_version(former)
+    zk.new_launch_template_version(former)
     zk.cancel_refresh()
     scene.until(lambda: scene.region.ec2_state(canary) == "terminated", "it has gone")
 

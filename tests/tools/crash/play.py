@@ -7,11 +7,11 @@ import time
 from pathlib import Path
 from typing import NamedTuple
 
-from tests.lab.errors import told_of
+from tests.lab.errors import describe_error
 from tests.lab.group import Group
 from tests.lab.ledger import Ledger
+from tests.lab.scenario_helpers import StepFaults, assert_generation_created, read_cluster_record
 from tests.lab.stage import Stage
-from tests.lab.story import Orders, created_once, record
 from tests.tools.crash.scene import Order, Scene, arm_launches, shared_file
 from tests.tools.crash.stories import REPLACING, STORIES
 
@@ -75,14 +75,14 @@ def play(stage: Stage, case: Case) -> Outcome:
     except Exception as error:  # any error is a problem of this case only: the next case starts with a new region
         told = stage.told(began)
         kept = stage.close(keep_as=case.name)
-        problem = f"{told_of(error)}\nwhat each node said:\n{told}\nthe machines' folders: {kept}\nagain: {case.command}"
+        problem = f"{describe_error(error)}\nwhat each node said:\n{told}\nthe machines' folders: {kept}\nagain: {case.command}"
         return Outcome(case.name, problem=problem)
 
 
 def played(stage: Stage, case: Case) -> Outcome:
     story = STORIES[case.story]
     zk, done = of_its_own(stage, case) if story.fresh else shared(stage)
-    before = record(zk)
+    before = read_cluster_record(zk)
     with Ledger(zk, earlier=stage.ledgers) as ledger:
         scene = Scene(zk, ledger, case.orders, done)
         if not story.fresh:
@@ -93,10 +93,10 @@ def played(stage: Stage, case: Case) -> Outcome:
         healed = time.time() - scene.met_at
         scene.until_writing()
         scene.disarm()
-    now = record(scene.zk)
+    now = read_cluster_record(scene.zk)
     if not story.fresh and case.story not in REPLACING:
         assert [now[key] for key in WHOSE] == [before[key] for key in WHOSE], f"{before} was replaced by {now}"
-    created_once(scene.zk, now["generation"])
+    assert_generation_created(scene.zk, now["generation"])
     if scene.zk is not zk:
         stage.close()
     report = ledger.report
@@ -108,7 +108,7 @@ def played(stage: Stage, case: Case) -> Outcome:
 
 def of_its_own(stage: Stage, case: Case) -> tuple[Group, Path]:
     """Return a new group whose machines have the orders from their launch on."""
-    region, environment = stage.region(), Orders()
+    region, environment = stage.region(), StepFaults()
     done = shared_file(region)
     arm_launches(environment, 0, 9, case.orders, done)
     return region.group(3, environment=environment, settings=stage.settings), done

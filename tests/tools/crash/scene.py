@@ -13,7 +13,7 @@ from tests.lab.group import Group
 from tests.lab.ledger import Ledger
 from tests.lab.machines import Machine
 from tests.lab.region import Region
-from tests.lab.story import LONG, Orders, record
+from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, StepFaults, read_cluster_record
 from zkboot.errors import EXIT_DONE, EXIT_WAITING
 
 KILLED = -signal.SIGKILL
@@ -76,8 +76,8 @@ class Scene:
             machine.stop_at_step()
 
     @property
-    def _environment(self) -> Orders:
-        assert isinstance(self.zk.plan.environment, Orders)
+    def _environment(self) -> StepFaults:
+        assert isinstance(self.zk.plan.environment, StepFaults)
         return self.zk.plan.environment
 
     @property
@@ -98,7 +98,7 @@ class Scene:
 
     # Waiting
 
-    def until(self, condition: Callable[[], object], what: str, deadline: float = LONG) -> Any:
+    def until(self, condition: Callable[[], object], what: str, deadline: float = LONG_TIMEOUT_SECONDS) -> Any:
         return self.region.wait_until(lambda: self.power_is_back() and condition(), what, deadline)
 
     def power_is_back(self) -> bool:
@@ -109,7 +109,7 @@ class Scene:
         cut = [
             (machine, order)
             for machine in self.zk.living
-            for order in machine.steps_met
+            for order in machine.triggered_step_faults
             if order.endswith(":power") and (machine.instance_id, order) not in self._returned
         ]
         for machine, order in cut:
@@ -124,7 +124,7 @@ class Scene:
 
         If an order was carried out at the same moment, no other power cut will follow from it.
         """
-        self._returned |= {(machine.instance_id, order) for order in machine.steps_met}
+        self._returned |= {(machine.instance_id, order) for order in machine.triggered_step_faults}
         machine.power_on()
 
     def until_met(self) -> None:
@@ -138,7 +138,7 @@ class Scene:
         self.until(lambda: self.ledger.acknowledged > begun + 2, "writes are acknowledged")
 
     def until_generation(self, above: int) -> None:
-        self.until(lambda: record(self.zk).get("generation", 0) > above, f"a generation above {above} is begun")
+        self.until(lambda: read_cluster_record(self.zk).get("generation", 0) > above, f"a generation above {above} is begun")
 
     # What an operator types
 
@@ -156,7 +156,7 @@ class Scene:
         Type it again if an order has killed it, or if it says that it cannot work now. Each time, wait until the machine is
         `ready` (by default: on). Stop when `done` is true. Returns "" if the command was not needed any more.
         """
-        until = time.monotonic() + LONG
+        until = time.monotonic() + LONG_TIMEOUT_SECONDS
         while True:
             self.until(ready or (lambda: machine.on), f"{machine} is ready")
             if done():
@@ -183,7 +183,7 @@ class Scene:
         return command.returncode, said
 
 
-def arm_launches(environment: Orders, first: int, count: int, orders: tuple[Order, ...], done: Path) -> None:
+def arm_launches(environment: StepFaults, first: int, count: int, orders: tuple[Order, ...], done: Path) -> None:
     """Give these orders to `count` machines from their launch on. `first` is the number of the first one, counted from 0."""
     environment.shared = done
     environment.update(dict.fromkeys(range(first, first + count), ",".join(map(str, orders))))

@@ -12,16 +12,16 @@ from typing import NamedTuple
 
 from tests.lab import ensemble, interrupts
 from tests.lab import gray as faults
-from tests.lab.backups import VERIFIED, names
+from tests.lab.backups import VERIFIED_SUFFIX, list_backup_names
 from tests.lab.errors import LabError
 from tests.lab.group import Group
-from tests.lab.ledger import Ledger, Report
+from tests.lab.ledger import Ledger, LedgerReport
+from tests.lab.log_follower import LogFollower
 from tests.lab.machines import CHECKOUT, Machine
-from tests.lab.narrator import SHORT, Narrator
+from tests.lab.narrator import SHORT_ID_LENGTH, Narrator
 from tests.lab.region import Region
-from tests.lab.settings import FASTER, WITH_TLS
-from tests.lab.streamed import stored
-from tests.lab.witness import Witness
+from tests.lab.settings import FAST_SETTINGS, WITH_TLS
+from tests.lab.stream_checks import list_stored_segments
 from tests.tools.apps.lab import hosted, judged
 from zkboot.backup import manifest
 from zkboot.settings.keys import Timing, Zookeeper
@@ -79,7 +79,7 @@ class Story:
     def __init__(self, narrator: Narrator, region: Region) -> None:
         self.narrator = narrator
         self.region = region
-        self.witness = Witness(region)
+        self.witness = LogFollower(region)
         self.chapter = 0
         self.healed: list[Healed] = []
 
@@ -113,7 +113,7 @@ class Story:
         return whole
 
     @property
-    def report(self) -> Report:
+    def report(self) -> LedgerReport:
         assert self.ledger.report is not None
         return self.ledger.report
 
@@ -121,8 +121,8 @@ class Story:
 
     def introduce(self) -> None:
         self.narrator.plain("Real ZooKeeper and real zkboot in an emulated AWS region. Some “log messages” of zkboot are quoted.")
-        tick = f"a tick is {FASTER['zookeeper']['tick_time']} ms ({Zookeeper().tick_time})"
-        check = f"zkboot checks every {FASTER['timing']['recover_interval']} s ({Timing().recover_interval:g})"
+        tick = f"a tick is {FAST_SETTINGS['zookeeper']['tick_time']} ms ({Zookeeper().tick_time})"
+        check = f"zkboot checks every {FAST_SETTINGS['timing']['recover_interval']} s ({Timing().recover_interval:g})"
         self.narrator.plain(f"Machines boot at once, and timers are shorter than in production: {tick}, {check}.", "dim")
 
     def hang_the_leader(self, zk: Group) -> None:
@@ -131,7 +131,7 @@ class Story:
         server = leader.server_pid
         with self.event("the leader is stuck"), ExitStack() as fault:
             try:
-                fault.enter_context(faults.stuck(server, faults.REQUESTS_OF_A_LEADER))
+                fault.enter_context(faults.stall_thread(server, faults.LEADER_REQUEST_THREAD))
                 self.narrator.does(f"one thread of {leader.instance_id} stands still; ZooKeeper elects no other leader for that")
             except PermissionError:
                 leader.kill_server()
@@ -173,7 +173,7 @@ class Story:
         self.reached(f"the same three, with their data: {self.members(zk)}")
 
     def terminate_all(self, zk: Group) -> None:
-        self.until(lambda: names(zk, VERIFIED), "a backup is verified")
+        self.until(lambda: list_backup_names(zk, VERIFIED_SUFFIX), "a backup is verified")
         self.begin("All three are terminated at once")
         with self.event("all are terminated"):
             self.at_once(list(zk.living), self.region.terminate)
@@ -213,7 +213,7 @@ class Story:
                 value = session.get(MISTAKE)[0].decode()
         self.reached(f"{MISTAKE} says “{value}” again, and the client wrote on")
 
-    def account(self, report: Report) -> bool:
+    def account(self, report: LedgerReport) -> bool:
         """Print the table, and return whether no write is missing but those of the last seconds before all disks were lost."""
         with_disks = [n for n in report.lost if 0 <= self.disks_lost - self.ledger.when(n) <= MAY_BE_LOST]
         missing = set(report.lost).difference(with_disks)
@@ -245,7 +245,7 @@ class Story:
             ),
         )
         if missing:
-            self.narrator.failed(f"acknowledged, and not there: writes {sorted(missing)[:20]}\n{self.region.last_words()}")
+            self.narrator.failed(f"acknowledged, and not there: writes {sorted(missing)[:20]}\n{self.region.log_excerpt()}")
         return not missing
 
     def say_what_is_next(self) -> None:
@@ -256,7 +256,7 @@ class Story:
 
     def look_around(self, zk: Group) -> None:
         """Watch the region until Ctrl-C."""
-        name = zk.living[0].instance_id[:SHORT]
+        name = zk.living[0].instance_id[:SHORT_ID_LENGTH]
         python = shlex.quote(sys.executable.removeprefix(f"{CHECKOUT}/"))
         lab = f"{python} -m tests.lab --region {self.region.path.name}"
         hosts = ",".join(zk.hosts)
@@ -322,7 +322,7 @@ class Story:
         self.look()
 
     def look(self, everything: bool = False) -> None:
-        for who, text, quoted in self.witness.news():
+        for who, text, quoted in self.witness.new_events():
             if everything or QUOTED.search(text):
                 self.narrator.happens(who, text, quoted)
         states = " · ".join(f"{instance} {mode or '–'}" for instance, mode in self.zk.modes().items())
@@ -346,6 +346,8 @@ class Story:
 
 def reached(zk: Group) -> int:
     """Return the last transaction that the stream in the bucket reaches from the newest backup without a gap."""
-    key = f"backups/{zk.plan.cluster}/{max(names(zk, VERIFIED))}{manifest.MANIFEST_SUFFIX}"
+    key = f"backups/{zk.plan.cluster}/{max(list_backup_names(zk, VERIFIED_SUFFIX))}{manifest.MANIFEST_SUFFIX}"
     begin = manifest.parse_manifest(zk.region.objects(key)[key], key).last
-    return max((segment.last_zxid for segment in segments.select_covering_segments(stored(zk), begin)), default=begin)
+    return max(
+        (segment.last_zxid for segment in segments.select_covering_segments(list_stored_segments(zk), begin)), default=begin
+    )

@@ -16,7 +16,7 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
-from tests.lab.cache import CACHE
+from tests.lab.cache import CACHE_DIR
 from tests.tools.mutants.drawing import draw, files_in_scope
 from tests.tools.mutants.judging import KILLED, Judge, Verdict
 from tests.tools.mutants.tracing import ROOT, Trace, Tracer
@@ -68,7 +68,7 @@ def main() -> int:
         parser.error("--count must be 1 or more")
     mutants = draw([file for file in in_scope if file.startswith(tuple(beginnings))], options.seed, options.count)
 
-    folder = CACHE / "mutants" / digest()[:16]
+    folder = CACHE_DIR / "mutants" / digest()[:16]
     traces = Results(folder / "traces.jsonl", lambda fields: Trace(**fields))
     verdicts = Results(folder / "verdicts.jsonl", lambda fields: Verdict(**fields))
     print("Tracing the lines that each new test executes.", flush=True)

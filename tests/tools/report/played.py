@@ -15,7 +15,7 @@ from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn, TimeRemainingColumn
 
 from tests.lab import interrupts
-from tests.lab.cache import CACHE
+from tests.lab.cache import CACHE_DIR
 from tests.tools.report.code import digest
 
 WIDTH = 160  # columns, if there is no terminal
@@ -59,7 +59,7 @@ C = TypeVar("C", bound=Case)
 
 def kept_in(name: str) -> Path:
     """Return the file in the cache for the results of these runs."""
-    return CACHE / f"{name}.jsonl"
+    return CACHE_DIR / f"{name}.jsonl"
 
 
 class Results(Generic[Played]):

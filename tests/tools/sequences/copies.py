@@ -13,8 +13,8 @@ from tests.lab.iam import ACCOUNT, ADMIN_KEY, OTHER_ACCOUNT, OTHER_ADMIN_KEY, PA
 from tests.lab.laptop import CLUSTER
 from tests.lab.machines import Machine
 from tests.lab.region import REGION
-from tests.lab.settings import merged
-from tests.lab.vault import THERE, VAULT
+from tests.lab.settings import deep_merge
+from tests.lab.vault import VAULT_BUCKET, VAULT_REGION
 from tests.tools.sequences import foreign
 from tests.tools.sequences.events import COPY, NO_COPY, End, Struck, at_once, empty_bucket, event, lose, to_zero
 from tests.tools.sequences.model import LAST_SECONDS
@@ -26,30 +26,30 @@ OWN, PLAIN = "zkboot-lab-there", "zkboot-lab-copies"  # buckets in the other reg
 
 
 def settings(plain: bool) -> dict[str, dict[str, str]]:
-    return {"backup": {"copy_bucket": PLAIN if plain else VAULT, "copy_region": THERE}}
+    return {"backup": {"copy_bucket": PLAIN if plain else VAULT_BUCKET, "copy_region": VAULT_REGION}}
 
 
 def prepare(scene: Scene) -> None:
     """The steps of "Prepare a copy"."""
-    make_bucket(scene, PLAIN) if scene.copy == PLAIN else vault.make(scene.region)
+    make_bucket(scene, PLAIN) if scene.copy == PLAIN else vault.create_locked_bucket(scene.region)
     admit(scene)
 
 
 def make_bucket(scene: Scene, name: str) -> None:
-    s3 = scene.region.client("s3", THERE)
-    s3.create_bucket(Bucket=name, CreateBucketConfiguration={"LocationConstraint": THERE})
+    s3 = scene.region.client("s3", VAULT_REGION)
+    s3.create_bucket(Bucket=name, CreateBucketConfiguration={"LocationConstraint": VAULT_REGION})
     s3.put_bucket_versioning(Bucket=name, VersioningConfiguration={"Status": "Enabled"})
 
 
 def admit(scene: Scene) -> None:
     """Let each group write to the copy."""
-    roles = [vault.role(group.plan.aws_region, group.plan.name) for group in scene.region.groups.values()]
-    rights = vault.writing(scene.copy or BUCKET, CLUSTER)
-    if scene.copy == VAULT:
-        vault.admit(scene.region, roles, cluster=CLUSTER)
-        rights += vault.statements("policies/owner", bucket=VAULT, owner=OTHER_ACCOUNT)
+    roles = [vault.node_role_arn(group.plan.aws_region, group.plan.name) for group in scene.region.groups.values()]
+    rights = vault.write_statements(scene.copy or BUCKET, CLUSTER)
+    if scene.copy == VAULT_BUCKET:
+        vault.put_vault_policy(scene.region, roles, cluster=CLUSTER)
+        rights += vault.render_statements("policies/owner", bucket=VAULT_BUCKET, owner=OTHER_ACCOUNT)
     for role in roles:
-        vault.grant(scene.region, role, rights)
+        vault.grant_to_role(scene.region, role, rights)
 
 
 @event("copy-refused", weight=4, needs=[COPY])
@@ -64,7 +64,7 @@ def copy_late(scene: Scene, struck: Struck) -> End:
     return disturb(scene, faults.hang)
 
 
-def disturb(scene: Scene, effect: faults.Effect) -> Callable[[], None]:
+def disturb(scene: Scene, effect: faults.FaultEffect) -> Callable[[], None]:
     def from_home(environ: faults.Environ) -> bool:
         """The lab's requests carry the key of the instance's role."""
         keys = (one.access_key_id for one in sts_backends[ACCOUNT][PARTITION].assumed_roles if f"-{REGION}-" in one.role_arn)
@@ -138,7 +138,7 @@ def is_marked(scene: Scene) -> bool:
     key = f"backups/{CLUSTER}/{scene.record['cluster_id']}.moved.json"
     if not scene.copy:
         return key in scene.bucket.keys
-    owner = scene.region.client("s3", THERE, OTHER_ADMIN_KEY if scene.copy == VAULT else ADMIN_KEY)
+    owner = scene.region.client("s3", VAULT_REGION, OTHER_ADMIN_KEY if scene.copy == VAULT_BUCKET else ADMIN_KEY)
     return key in scene.bucket.keys or bool(owner.list_objects_v2(Bucket=scene.copy, Prefix=key)["KeyCount"])
 
 
@@ -147,7 +147,7 @@ def move(scene: Scene, struck: Struck) -> End:
     """The steps of "A planned move"."""
     scene.writer.rest()
     planned = scene.was_whole and not scene.copy_stream.interrupted and not scene.bucket_was_deleted
-    if not planned or f"{THERE}-{CLUSTER}" in scene.region.groups:  # over a rehearsal's record, the sessions end
+    if not planned or f"{VAULT_REGION}-{CLUSTER}" in scene.region.groups:  # over a rehearsal's record, the sessions end
         scene.excuse(0.0 if planned else scene.copy_stream.may_lack())
     to_zero(scene, *scene.groups)
     return go_there(scene, *["--planned-move"] * planned)
@@ -195,7 +195,7 @@ def move_back(scene: Scene, struck: Struck) -> End:
 @event("restored-elsewhere", needs=[NO_COPY])
 def restored_elsewhere(scene: Scene, struck: Struck) -> End:
     """Another region goes on from this cluster's backups, and writes its own history under the same prefix."""
-    if scene.bucket_was_deleted or f"{THERE}-{CLUSTER}" in scene.region.groups:
+    if scene.bucket_was_deleted or f"{VAULT_REGION}-{CLUSTER}" in scene.region.groups:
         return None
     there = applied(scene, 1)
     restore(scene, there, "--of", scene.record["cluster_id"])
@@ -207,12 +207,12 @@ def restored_elsewhere(scene: Scene, struck: Struck) -> End:
 
 def applied(scene: Scene, size: int) -> Group:
     """Apply the module in the other region. Its instances must halt, unless an earlier rehearsal has passed for a move."""
-    if (there := scene.region.groups.get(f"{THERE}-{CLUSTER}")) is None:
-        backup = {VAULT: settings(plain=False), PLAIN: {}, "": {"backup": {"bucket": BUCKET}}}[scene.copy]
-        own = merged({**scene.zk.plan.settings, "backup": {}}, backup)
+    if (there := scene.region.groups.get(f"{VAULT_REGION}-{CLUSTER}")) is None:
+        backup = {VAULT_BUCKET: settings(plain=False), PLAIN: {}, "": {"backup": {"bucket": BUCKET}}}[scene.copy]
+        own = deep_merge({**scene.zk.plan.settings, "backup": {}}, backup)
         if scene.copy != PLAIN:
             make_bucket(scene, OWN)
-        plan = scene.zk.plan._replace(aws_region=THERE, bucket=PLAIN if scene.copy == PLAIN else OWN, settings=own)
+        plan = scene.zk.plan._replace(aws_region=VAULT_REGION, bucket=PLAIN if scene.copy == PLAIN else OWN, settings=own)
         there = scene.region.group(0, **plan._asdict())
         admit(scene)
     there.scale(size)
@@ -220,13 +220,13 @@ def applied(scene: Scene, size: int) -> Group:
     if scene.may_be_marked and any(one.answer() for one in there.living):
         return there
     if not any(has_halted(one) for one in there.living) or any(one.answer() for one in there.living):
-        raise Wrong(f"the instances in {THERE} do not halt, although the bucket has production's backups")
+        raise Wrong(f"the instances in {VAULT_REGION} do not halt, although the bucket has production's backups")
     return there
 
 
 def restore(scene: Scene, group: Group, *more: str) -> Command:
     """Type the page's restore, and wait for its end. Add what it asks for: which cluster is meant, and consent."""
-    shares_the_bucket = group.plan.aws_region == THERE and scene.copy != VAULT
+    shares_the_bucket = group.plan.aws_region == VAULT_REGION and scene.copy != VAULT_BUCKET
     words = ["restore", *(["--adopt-cluster-id"] if shares_the_bucket else ["--from", scene.copy_url]), *more]
     machine = next(one for one in group.living if one.answer() or has_halted(one))
     while True:

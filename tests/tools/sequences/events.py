@@ -12,9 +12,9 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from tests.lab import faults
-from tests.lab.autoscaling import LONGEST_WAIT, set_state
+from tests.lab.autoscaling import MAX_HOOK_WAIT_SECONDS, set_instance_state
 from tests.lab.group import Group
-from tests.lab.laptop import CLUSTER, zkboot
+from tests.lab.laptop import CLUSTER, run_zkboot_cli
 from tests.lab.machines import Machine
 from tests.lab.region import REGION
 from tests.tools.sequences import foreign
@@ -97,7 +97,7 @@ def zone_lost(scene: Scene, struck: Struck) -> End:
     zone, scaling = struck[0].zone, scene.region.autoscaling
     there = [machine for machine in scene.living if machine.zone == zone]
     scaling.lost_zones.add(zone)
-    disruption = faults.disruption({machine.instance_id for machine in there})
+    disruption = faults.zone_disruption({machine.instance_id for machine in there})
     fault = scene.region.gateway.add(faults.Fault(disruption, (), "ec2:DescribeInstances"))
     at_once(there, Machine.power_cut)
     scene.destroy(there)
@@ -132,7 +132,7 @@ def all_stopped(scene: Scene, struck: Struck) -> End:
             scene.within(SOON, lambda machine=machine: scene.region.ec2_state(machine) != "stopping")
             scene.within(SOON, lambda machine=machine: scene.region.lifecycle(machine) != "InService")
             with scene.region.autoscaling.lock, suppress(KeyError):  # a node has ended the hook
-                scene.region.autoscaling.let_pass(machine.instance_id, LONGEST_WAIT)
+                scene.region.autoscaling.advance_hook_clock(machine.instance_id, MAX_HOOK_WAIT_SECONDS)
 
     return end
 
@@ -151,7 +151,7 @@ def start(scene: Scene, machine: Machine) -> None:
     """Do what EC2's StartInstances does."""
     if scene.region.ec2_state(machine) == "stopped":
         scene.tell(f"{machine.instance_id} is started")
-        set_state(scene.region._instance(machine), "running")
+        set_instance_state(scene.region._instance(machine), "running")
         machine.power_on()
         scene.parked.discard(machine)
 
@@ -296,7 +296,7 @@ def restart(scene: Scene, struck: Struck) -> End:
 def patch(scene: Scene, struck: Struck) -> End:
     """An instance refresh, which is cancelled when the canary has passed and replaces a member."""
     group, members = scene.zk, set(scene.zk.living)
-    group.new_version()
+    group.new_launch_template_version()
     group.refresh(CheckpointPercentages=[1, 100])
     scene.launches(True)
 
@@ -326,7 +326,7 @@ def certificates(scene: Scene, struck: Struck) -> End:
 
 
 def on_laptop(scene: Scene, *words: str) -> bool:
-    typed = zkboot(*words)
+    typed = run_zkboot_cli(*words)
     scene.tell(f"laptop$ zkboot {' '.join(words)} ends with {typed.code}: {(typed.out + typed.err).strip()[-300:]}")
     return typed.code == 0
 

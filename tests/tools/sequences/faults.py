@@ -8,12 +8,12 @@ from tests.lab import gray
 from tests.lab.errors import LabError, NotPossibleHere
 from tests.lab.faults import Fault
 from tests.lab.machines import Machine
-from tests.lab.story import have_it_look
+from tests.lab.scenario_helpers import force_full_check
 from tests.tools.sequences.events import APART, SMALL_DISKS, End, Struck, event
 from tests.tools.sequences.scene import Scene
 
 Ailment = Callable[[int], AbstractContextManager[None]]  # of the server with this process id
-NO_COMMITS = partial(gray.stuck, name=gray.COMMITS)
+NO_COMMITS = partial(gray.stall_thread, name=gray.COMMIT_THREAD)
 AHEAD = 600.0  # seconds
 
 
@@ -55,7 +55,9 @@ def until_cured(ailment: Ailment, scene: Scene, struck: Struck) -> End:
             return False
         if answer.mode == "observer" and ailment is not NO_COMMITS:  # it serves without its election port, and without its log
             return True
-        return ailment is not gray.deaf and answer.zxid >> 32 > epoch  # an election gives it new threads for commits and flushes
+        return (
+            ailment is not gray.close_election_port and answer.zxid >> 32 > epoch
+        )  # an election gives it new threads for commits and flushes
 
     for machine in struck:
         if answer := machine.answer():
@@ -65,13 +67,13 @@ def until_cured(ailment: Ailment, scene: Scene, struck: Struck) -> End:
 
 
 event("no-commits", weight=0.5, fewest=3)(partial(until_cured, NO_COMMITS))
-event("fsync-hangs", weight=0.5, fewest=3)(partial(until_cured, partial(gray.stuck, name=gray.FSYNC)))
-event("deaf", weight=0.5, fewest=3)(partial(until_cured, gray.deaf))
+event("fsync-hangs", weight=0.5, fewest=3)(partial(until_cured, partial(gray.stall_thread, name=gray.FSYNC_THREAD)))
+event("deaf", weight=0.5, fewest=3)(partial(until_cured, gray.close_election_port))
 
 
 @event("slow-disk", weight=2)
 def slow_disk(scene: Scene, struck: Struck) -> End:
-    return ail(scene, struck, partial(gray.stuck, name=gray.FSYNC, seconds=0.3)).close
+    return ail(scene, struck, partial(gray.stall_thread, name=gray.FSYNC_THREAD, seconds=0.3)).close
 
 
 @event("disk-full", weight=2, needs=[SMALL_DISKS])
@@ -118,7 +120,7 @@ def without_aws(scene: Scene, struck: Struck, fault: Fault) -> End:
     scene.stream.interrupt(fault)
     scene.copy_stream.interrupt(fault)
     for machine in struck if scene.was_whole else ():  # else a turn is under way
-        have_it_look(machine)
+        force_full_check(machine)
 
     def end() -> None:
         fault.end()

@@ -11,10 +11,10 @@ from pathlib import Path
 from typing import NamedTuple
 
 from tests.lab import ensemble
-from tests.lab.errors import NotReached
-from tests.lab.group import DEADLINE
+from tests.lab.errors import ConditionTimeout
+from tests.lab.group import TIMEOUT_SECONDS
 from tests.lab.servers import new_address
-from tests.lab.settings import SMALL_JVM, zookeeper_home
+from tests.lab.settings import SMALL_JVM_FLAGS, zookeeper_home
 from tests.tools.sequences.client import Connection
 from tests.tools.sequences.znodes import Tree
 
@@ -46,7 +46,14 @@ def data(epoch: int) -> Foreign:
         (folder / "data/version-2" / name).write_text(str(epoch - 1))
     (folder / "zoo.cfg").write_text(ZOO_CFG.format(data=folder / "data", address=address))
     charset, prefix = ("UTF-8", "old") if epoch == 1 else ("US-ASCII", "früher")
-    java = ["java", *SMALL_JVM, f"-Dfile.encoding={charset}", "-Dzookeeper.preAllocSize=64", "-cp", f"{zookeeper_home()}/lib/*"]
+    java = [
+        "java",
+        *SMALL_JVM_FLAGS,
+        f"-Dfile.encoding={charset}",
+        "-Dzookeeper.preAllocSize=64",
+        "-cp",
+        f"{zookeeper_home()}/lib/*",
+    ]
     command = [*java, "org.apache.zookeeper.server.quorum.QuorumPeerMain", str(folder / "zoo.cfg")]
     with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as server:
         try:
@@ -56,10 +63,10 @@ def data(epoch: int) -> Foreign:
 
 
 def fill(address: str, prefix: str) -> Tree:
-    until = time.monotonic() + DEADLINE
-    while not ensemble.ask(address):
+    until = time.monotonic() + TIMEOUT_SECONDS
+    while not ensemble.query_srvr(address):
         if time.monotonic() > until:
-            raise NotReached("the server that writes the data for an import does not serve")
+            raise ConditionTimeout("the server that writes the data for an import does not serve")
         time.sleep(0.2)
     with closing(Connection(address, None)) as connection:
         connection.attach()

@@ -5,7 +5,7 @@ import time
 from functools import partial
 
 from tests.lab import gray
-from tests.lab.settings import SMALL_JVM
+from tests.lab.settings import SMALL_JVM_FLAGS
 from tests.tools.sequences.client import CONTAINER, Connection
 from tests.tools.sequences.events import HOLDS, RIGHT_DIGESTS, SNAPSHOTS, SOON, End, Struck, event
 from tests.tools.sequences.faults import ail
@@ -15,7 +15,7 @@ SNAP_COUNT = 400  # each server begins a snapshot within so many transactions
 # A small tree is written too fast for a change to fall into its snapshot. Without the compiler it takes as long as a larger one.
 INTERPRETED = ("java.util.zip.CheckedOutputStream", "java.util.zip.Adler32", "java.io.DataOutputStream")
 SLOW_SNAPSHOTS = ("-XX:CompileCommand=quiet", *(f"-XX:CompileCommand=exclude,{name}::*" for name in INTERPRETED))
-SNAPSHOT_SETTINGS = {"zookeeper": {"snap_count": SNAP_COUNT, "jvm_flags": (*SMALL_JVM, *SLOW_SNAPSHOTS)}}
+SNAPSHOT_SETTINGS = {"zookeeper": {"snap_count": SNAP_COUNT, "jvm_flags": (*SMALL_JVM_FLAGS, *SLOW_SNAPSHOTS)}}
 # A greeting. In the middle of a connection, the server takes the epoch of its zxid, 1, for the request `create`.
 GREETING = struct.pack("!iqiqi16s?", 0, 0x1000004E4, 30_000, 1, 16, b"", False)
 
@@ -26,7 +26,7 @@ def broken_request(scene: Scene, struck: Struck) -> End:
 
     def write(connection: Connection, name: str) -> int:
         scene.hidden.append(name)
-        with ail(scene, followers, partial(gray.stuck, name=gray.FSYNC)):
+        with ail(scene, followers, partial(gray.stall_thread, name=gray.FSYNC_THREAD)):
             connection.send_create(name, then=GREETING)
             time.sleep(1)
         return connection.acknowledgement()

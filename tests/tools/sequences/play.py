@@ -11,12 +11,12 @@ from typing import Any, NamedTuple
 import pytest
 
 from tests.lab import gateway
-from tests.lab.errors import NotPossibleHere, told_of
-from tests.lab.laptop import CLUSTER, Agents, account
+from tests.lab.errors import NotPossibleHere, describe_error
+from tests.lab.laptop import CLUSTER, SsmAgents, open_stack_region
 from tests.lab.machines import Machine
 from tests.lab.network import Namespaces
 from tests.lab.region import Region
-from tests.lab.settings import WITH_TLS, merged
+from tests.lab.settings import WITH_TLS, deep_merge
 from tests.tools.apps.lab import judged as applications
 from tests.tools.sequences import checks, copies, events, model, odd
 from tests.tools.sequences.client import PAUSE, SESSION
@@ -84,7 +84,7 @@ def attempt(sequence: Sequence) -> tuple[str, str]:
         except NotPossibleHere:
             raise
         except Exception as error:
-            told = str(error) if isinstance(error, Wrong) else f"the sequence could not be played: {told_of(error)}"
+            told = str(error) if isinstance(error, Wrong) else f"the sequence could not be played: {describe_error(error)}"
             verdict = BUSY if all(model.BUSY in line for line in told.splitlines()) else WRONG
             return verdict, f"{told}\n  its story and the machines' folders: {keep(scene, sequence)}"
 
@@ -97,10 +97,10 @@ def staged(sequence: Sequence) -> Iterator[Scene]:
     tables += [EVENTS[step.event].settings for step in sequence.steps]
     tables += [copies.settings("plain" in sequence.words)] * (events.COPY in sequence.needs)
     environment: dict[str, str] = {}
-    plan = {"settings": reduce(merged, tables), "backups": BACKUPS, "heartbeat_timeout": HOOKS}
+    plan = {"settings": reduce(deep_merge, tables), "backups": BACKUPS, "heartbeat_timeout": HOOKS}
     apart = events.APART in sequence.needs or ("applications" in sequence.words and not os.geteuid())
-    with account(Namespaces() if apart else None) as region, pytest.MonkeyPatch.context() as patch:
-        Agents(region, patch)
+    with open_stack_region(Namespaces() if apart else None) as region, pytest.MonkeyPatch.context() as patch:
+        SsmAgents(region, patch)
         patch.setattr(gateway, "MOTO", Remembered(region))
         zk = region.cluster(0, environment=lambda _: environment, **plan)
         with closing(Scene(zk, sequence.size, random.Random(sequence.seed), environment)) as scene:

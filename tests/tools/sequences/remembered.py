@@ -7,7 +7,7 @@ from typing import Any
 from moto.s3.models import s3_backends
 
 from tests.lab import gateway
-from tests.lab.faults import Answer
+from tests.lab.faults import HttpResponse
 from tests.lab.iam import ACCOUNT, PARTITION
 from tests.lab.region import Region
 
@@ -20,7 +20,7 @@ class Remembered:
 
     def __init__(self, region: Region) -> None:
         self._region, self._moto = region, gateway.MOTO
-        self._answers: dict[object, tuple[object, Answer]] = {}
+        self._answers: dict[object, tuple[object, HttpResponse]] = {}
         self._writes = 0
         self._s3 = threading.Lock()
 
@@ -32,14 +32,14 @@ class Remembered:
             aws_region = environ["HTTP_AUTHORIZATION"].split("/")[2]
             answer = self._again(environ, (aws_region, body), self._instances())
         else:
-            answer = gateway.run(self._moto, environ)
+            answer = gateway.run_wsgi(self._moto, environ)
         start_response(answer.status, [header for header in answer.headers if header[0].lower() != "date"])
         return [answer.body]
 
-    def _of_s3(self, environ: dict[str, Any]) -> Answer:
+    def _of_s3(self, environ: dict[str, Any]) -> HttpResponse:
         if environ["REQUEST_METHOD"] != "GET":
             self._writes += 1
-            return gateway.run(self._moto, environ)
+            return gateway.run_wsgi(self._moto, environ)
         sizes = [len(bucket.keys) for bucket in s3_backends[ACCOUNT][PARTITION].buckets.values()]  # an event may empty one
         return self._again(environ, tuple(map(environ.get, ASKED)), (self._writes, sizes))
 
@@ -55,9 +55,9 @@ class Remembered:
             ]
             return groups, [region.ec2_state(machine) for machine in region.machines.values()]
 
-    def _again(self, environ: dict[str, Any], question: object, state: object) -> Answer:
+    def _again(self, environ: dict[str, Any], question: object, state: object) -> HttpResponse:
         known, answer = self._answers.get(question, (None, None))
         if answer is None or known != state:
-            answer = gateway.run(self._moto, environ)
+            answer = gateway.run_wsgi(self._moto, environ)
             self._answers[question] = state, answer
         return answer

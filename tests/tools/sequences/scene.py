@@ -15,7 +15,7 @@ from typing import Any
 
 from moto.s3.models import s3_backends
 
-from tests.lab.autoscaling import LONGEST_WAIT
+from tests.lab.autoscaling import MAX_HOOK_WAIT_SECONDS
 from tests.lab.group import Group
 from tests.lab.iam import ACCOUNT, PARTITION
 from tests.lab.laptop import CLUSTER
@@ -237,7 +237,7 @@ class Scene:
         working = self.zk.plan.aws_region * succeed
         left = {group.plan.aws_region for group in self.region.groups.values() if group.asg.desired_capacity} - {working}
         self.region.autoscaling.full_zones = {aws_region + zone for aws_region in left for zone in ZONES}
-        self.region.autoscaling.poke()
+        self.region.autoscaling.wake_controller()
 
     def move_to(self, zk: Group) -> None:
         """The client now writes to this group. Only its newest generation is part of the client's history."""
@@ -314,7 +314,7 @@ class Scene:
         for machine in () if self.living else self.machines:
             with self.region.autoscaling.lock:
                 if self.region.lifecycle(machine) == "Pending:Wait":
-                    self.region.autoscaling.let_pass(machine.instance_id, LONGEST_WAIT)
+                    self.region.autoscaling.advance_hook_clock(machine.instance_id, MAX_HOOK_WAIT_SECONDS)
 
 
 def overload() -> float:

@@ -66,7 +66,7 @@ class Lab(ExitStack):
 
     def _launch(self) -> Member:
         """Raises LabError: without a first boot, no story can be played."""
-        bootable = disk.with_kernel(image.ensure(self._tell, self._architecture), self._tell)
+        bootable = disk.with_kernel(image.ensure_image(self._tell, self._architecture), self._tell)
         self._tell("making the root volume")
         region = self.enter_context(VirtualRegion(bootable))
         self._tell("running terraform apply")
@@ -99,7 +99,7 @@ def main() -> int:
     results = played.Results(played.kept_in(f"vm-{architecture.name}"), lambda fields: Outcome(**fields))
     if options.again:
         results.forget(chosen)
-    code = image.state(TEMPLATE.read_text())
+    code = image.hash_inputs(TEMPLATE.read_text())
     try:
         with Lab(architecture, lambda line: console.print(f"{'':9}{line}", style="dim", soft_wrap=True)) as lab:
             try:

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
 
 from tests.lab import ensemble
-from tests.lab.vm.machine import PATIENCE
+from tests.lab.vm.machine import TIMEOUT_SECONDS
 from tests.lab.vm.region import METRICS_PORT
 from tests.tools.vm.member import Member
 
@@ -53,7 +53,7 @@ def peak(member: Member, unit: str) -> str:
 
 def stream(member: Member) -> str:
     with surviving(member, "zkboot-stream"):
-        with ensemble.client(member.machine.address, PATIENCE) as client:
+        with ensemble.client(member.machine.address, TIMEOUT_SECONDS) as client:
             client.create("/session")  # the server keeps metrics under each name of the top level
             for _ in range(RECORD_MB):
                 client.create(f"/session/{secrets.token_hex(MB // 2)}", ephemeral=True)
@@ -61,7 +61,7 @@ def stream(member: Member) -> str:
         def sent() -> bool:
             return any(int(key.split("-")[-2], 16) >= zxid for key in member.keys("streams"))
 
-        with ensemble.client(member.machine.address, PATIENCE) as client:
+        with ensemble.client(member.machine.address, TIMEOUT_SECONDS) as client:
             zxid = client.retry(client.set, "/", b"").mzxid
         member.wait(sent, "the write after the large record is in the bucket")
     return f"a record of {RECORD_MB} MB: {peak(member, 'zkboot-stream')}"
@@ -78,7 +78,7 @@ def logs(member: Member) -> str:
 
 def metrics(member: Member) -> str:
     def scrape(_: int) -> bytes:
-        with closing(http.client.HTTPConnection(member.machine.address, METRICS_PORT, PATIENCE)) as connection:
+        with closing(http.client.HTTPConnection(member.machine.address, METRICS_PORT, TIMEOUT_SECONDS)) as connection:
             connection.request("GET", "/metrics")
             return connection.getresponse().read()
 
@@ -90,7 +90,7 @@ def metrics(member: Member) -> str:
 
 
 def localhost(member: Member) -> str:
-    with ensemble.client(member.machine.address, PATIENCE) as client:
+    with ensemble.client(member.machine.address, TIMEOUT_SECONDS) as client:
         client.create("/large", bytes(MB))
     with surviving(member, "zookeeper-localhost"):
         read = int(member.machine.shell(f"python3 <<'END'{SLOW_READERS}END")) // MB

@@ -6,10 +6,10 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 
 from tests.lab import ensemble
-from tests.lab.errors import NotReached
+from tests.lab.errors import ConditionTimeout
 from tests.lab.group import Group
 from tests.lab.ledger import Ledger
-from tests.lab.vm.machine import PATIENCE, VirtualMachine
+from tests.lab.vm.machine import TIMEOUT_SECONDS, VirtualMachine
 from tests.lab.vm.region import BUCKET, CLUSTER
 
 WRITERS = 4
@@ -35,15 +35,15 @@ class Member:
 
     def wait(self, condition: Callable[[], object], what: str, every: float = LOOK_EVERY) -> None:
         self.tell(f"waiting until {what}")
-        deadline = time.monotonic() + PATIENCE
+        deadline = time.monotonic() + TIMEOUT_SECONDS
         while not condition():
             if time.monotonic() > deadline:
-                raise NotReached(f"not within {PATIENCE:g} s: {what}")
+                raise ConditionTimeout(f"not within {TIMEOUT_SECONDS:g} s: {what}")
             time.sleep(every)
 
     def serves(self) -> bool:
         assert self.machine.on, "the emulator has ended"
-        return ensemble.ask(self.machine.address, SLOWER) is not None
+        return ensemble.query_srvr(self.machine.address, SLOWER) is not None
 
     def wait_serving(self) -> None:
         self.wait(self.serves, "the member serves")

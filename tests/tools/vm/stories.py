@@ -43,7 +43,7 @@ def metadata(member: Member) -> str:
     with member.writing() as acknowledged:
         machine.reboot()
     seconds = member.uptime()
-    member.region.metadata_back(machine)
+    member.region.end_metadata_outage(machine)
     assert seconds < CLOUD_INIT_WAITS, f"the boot has waited: the member served after {seconds:.0f} s of its clock"
     return f"it served after {seconds:.0f} s of its clock; {acknowledged()} writes acknowledged, none lost"
 

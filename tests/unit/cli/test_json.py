@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 from jsonschema import Draft202012Validator
 
-from tests.lab.schema import CLOSED, SCHEMA, checked
-from tests.lab.situation import CONFIGURATION, DATA, FIGURES, IDENTITY, RECORD, SERVING, TURN
+from tests.lab.sample_cycle import CONFIGURATION, CYCLE_RESULT, DATA, IDENTITY, RECORD, SERVER_STATS, SERVING_OBSERVATION
+from tests.lab.schema import SCHEMA, STRICT_SCHEMA, parse_and_validate
 from zkboot.__main__ import main
 from zkboot.aws.cloudwatch_logs import StoredLogEvent
 from zkboot.cli import log_search, node_status_output
@@ -39,19 +39,21 @@ HERE = Path(__file__).parent
 def with_every_part() -> Status:
     """A status in which no object is null or empty."""
     data, archives = DATA._replace(pending=CONFIGURATION), (QuarantineEntry("a", IDENTITY, 2, 7),)
-    seen = SERVING._replace(
+    seen = SERVING_OBSERVATION._replace(
         record=RECORD._replace(
             intent=Intent("reseed", "i-1", "", 5.0), origin=GenerationOrigin(0.0, 7), losses=(DataLoss(1, 0.0, 5),)
         ),
         reports={"i-1": Report("i-1", "10.0.0.1", ReportedState.DATA, IDENTITY, 1, 17, data, archives)},
         backup=BackupSummary("20261122T104700Z", IDENTITY, 3, 9, 60.0),
-        disk=SERVING.disk._replace(data=data, archives=archives),
+        disk=SERVING_OBSERVATION.disk._replace(data=data, archives=archives),
         foreign=ForeignLeader("10.0.0.9", "c2"),
         condition_ages={"no quorum": ConditionAge(3.0, 997.0)},
         comparison=CanaryComparison("3.9.7", "3.9.6", 0, 0),
     )
     tls, due = TlsStatus({1: 3}, "on", 29.0), UpcomingTasks(60.0, Unknown("no answer"), 0.0)
-    return Status(TURN._replace(observation=seen), FIGURES, tls, due, StreamStatus(4.0, ""), Pause(2000.0, 1000.0, "i-1"))
+    return Status(
+        CYCLE_RESULT._replace(observation=seen), SERVER_STATS, tls, due, StreamStatus(4.0, ""), Pause(2000.0, 1000.0, "i-1")
+    )
 
 
 def leaves(value: Any, path: str = "") -> Iterator[tuple[str, Any]]:
@@ -63,25 +65,30 @@ def leaves(value: Any, path: str = "") -> Iterator[tuple[str, Any]]:
 
 
 def test_the_status_has_each_key_and_value_that_0_7_0_printed_for_the_same_facts() -> None:
-    (now,) = checked(node_status_output.format_status_json(with_every_part()), "status", CLOSED)
+    (now,) = parse_and_validate(node_status_output.format_status_json(with_every_part()), "status", STRICT_SCHEMA)
     assert set(leaves(json.loads((HERE / "status-0.7.0.json").read_text()))) - set(leaves(now)) == set()
 
 
 def test_the_plan_is_the_decision_of_the_status() -> None:
-    assert checked(node_status_output.format_plan_json(TURN), "decision", CLOSED) == [
-        json.loads(node_status_output.format_status_json(Status(TURN)))["decision"]
+    assert parse_and_validate(node_status_output.format_plan_json(CYCLE_RESULT), "decision", STRICT_SCHEMA) == [
+        json.loads(node_status_output.format_status_json(Status(CYCLE_RESULT)))["decision"]
     ]
-    assert checked(node_status_output.format_unmatched_rows_json(TURN), "why", CLOSED)[0]
+    assert parse_and_validate(node_status_output.format_unmatched_rows_json(CYCLE_RESULT), "why", STRICT_SCHEMA)[0]
 
 
 @pytest.mark.parametrize(
     ("quorum", "tolerance"),
-    [(SERVING.quorum._replace(serving=frozenset({1, 2, 3})), 1), (SERVING.quorum, 0), (None, None), (Unknown("silent"), None)],
+    [
+        (SERVING_OBSERVATION.quorum._replace(serving=frozenset({1, 2, 3})), 1),
+        (SERVING_OBSERVATION.quorum, 0),
+        (None, None),
+        (Unknown("silent"), None),
+    ],
 )
 def test_the_tolerance_tells_of_a_voter_that_is_down(quorum: Any, tolerance: int | None) -> None:
     unknown = dict.fromkeys(("record", "reports", "group", "witnesses", "backup", "terminating"), Unknown("no answer"))
-    turn = TURN._replace(observation=SERVING._replace(quorum=quorum, **unknown))
-    (told,) = checked(node_status_output.format_status_json(Status(turn)), "status", CLOSED)
+    turn = CYCLE_RESULT._replace(observation=SERVING_OBSERVATION._replace(quorum=quorum, **unknown))
+    (told,) = parse_and_validate(node_status_output.format_status_json(Status(turn)), "status", STRICT_SCHEMA)
     assert (told["tolerance"], told["observation"]["group"]) == (tolerance, {"unknown": "no answer"})
 
 
@@ -91,11 +98,13 @@ def test_the_tolerance_tells_of_a_voter_that_is_down(quorum: Any, tolerance: int
 def test_commands_that_need_no_ensemble(command: str, kind: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     (tmp_path / "zkboot.toml").write_text('cluster = "orders"\naws.bucket = "orders"')
     main([command, "--json", "--config", f"{tmp_path}/zkboot.toml"])
-    assert checked("".join(capsys.readouterr()), kind, CLOSED)
+    assert parse_and_validate("".join(capsys.readouterr()), kind, STRICT_SCHEMA)
 
 
 def test_a_log_message() -> None:
-    assert checked(log_search.format_event_json(StoredLogEvent("1", "i-1/zookeeper", 0, "two\nlines")), "log", CLOSED)
+    assert parse_and_validate(
+        log_search.format_event_json(StoredLogEvent("1", "i-1/zookeeper", 0, "two\nlines")), "log", STRICT_SCHEMA
+    )
 
 
 def test_the_page_names_each_kind_of_line_with_keys_that_it_has() -> None:
@@ -115,5 +124,5 @@ def test_the_check_before_an_adoption(
     former = former_server.FormerServer(1, os.geteuid(), (), f"{tmp_path}/conf/zoo.cfg", {"dataDir": f"{tmp_path}/data"}, "", "")
     monkeypatch.setattr(former_server, "find_former_server", lambda node: former)
     main(["adopt", "--check", "--json", "--config", f"{tmp_path}/zkboot.toml"])
-    (told,) = checked("".join(capsys.readouterr()), "adoption", CLOSED)
+    (told,) = parse_and_validate("".join(capsys.readouterr()), "adoption", STRICT_SCHEMA)
     assert told["obstacles"] and "data_dir" in told["settings"]

@@ -6,7 +6,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from tests.lab.stream import BACKUPS, Bucket
+from tests.lab.stream import BACKUPS_PREFIX, MemoryBucket
 from zkboot import _with_former_arguments
 from zkboot.backup.backup_location import BackupLocation
 from zkboot.legacy import backups
@@ -48,8 +48,8 @@ def test_a_function_that_took_a_store_passes_on_each_other_argument():
 
 
 def test_the_optional_arguments_of_0_9_are_taken():
-    assert kept("stream.replay.read")(Bucket(), BACKUPS, "c", rests=True).segments == []
-    assert kept("stream.replay.read")(Bucket(), BACKUPS, "c", None, True).segments == []
+    assert kept("stream.replay.read")(MemoryBucket(), BACKUPS_PREFIX, "c", rests=True).segments == []
+    assert kept("stream.replay.read")(MemoryBucket(), BACKUPS_PREFIX, "c", None, True).segments == []
 
 
 @pytest.mark.parametrize(("positional", "named"), [((LATEST, None, ELSEWHERE), {}), ((), {"place": ELSEWHERE})])

@@ -9,18 +9,18 @@ from typing import Any
 
 import pytest
 
-from tests.lab.alarms import alarms
+from tests.lab.alarms import load_alarms
 from tests.lab.errors import NotPossibleHere
 from tests.lab.group import Group
 from tests.lab.machines import Machine
 from tests.lab.region import Region
-from tests.lab.settings import merged
-from tests.lab.story import LONG
+from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS
+from tests.lab.settings import deep_merge
 
 SETTINGS = {"zookeeper": {"sync_limit": 20}, "timing": {"start_limit": 30, "ask_timeout": 5}}
 
 
-class Lines:
+class MetricsReceiver:
     """A replacement for journald that receives zkboot's metrics, and keeps the newest metrics of each instance."""
 
     def __init__(self, path: Path) -> None:
@@ -36,9 +36,9 @@ class Lines:
         while entry := self._socket.recv(1 << 20).decode():
             fields = dict(line.split("=", 1) for line in entry.splitlines())
             assert fields["SYSLOG_IDENTIFIER"] == "zkboot-metrics"
-            told = json.loads(fields["MESSAGE"])
-            self.newest[told["Instance"]] = told
-            self.count[told["Instance"]] = self.count.get(told["Instance"], 0) + 1
+            document = json.loads(fields["MESSAGE"])
+            self.newest[document["Instance"]] = document
+            self.count[document["Instance"]] = self.count.get(document["Instance"], 0) + 1
 
     def close(self) -> None:
         socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM).sendto(b"", str(self.path))
@@ -46,12 +46,12 @@ class Lines:
         self._socket.close()
 
 
-class Watched:
-    def __init__(self, region: Region, lines: Lines) -> None:
-        self._region, self._lines, self._alarms = region, lines, alarms()
+class AlarmWatcher:
+    def __init__(self, region: Region, lines: MetricsReceiver) -> None:
+        self._region, self._lines, self._alarms = region, lines, load_alarms()
 
     def group(self, size: int, settings: Mapping[str, Any], name: str = "zk") -> Group:
-        settings = merged(SETTINGS, {"aws": {"log_group": "/zkboot/zk"}, **settings})
+        settings = deep_merge(SETTINGS, {"aws": {"log_group": "/zkboot/zk"}, **settings})
         journal = {"ZKBOOT_LAB_JOURNAL": str(self._lines.path)}
         return self._region.group(size, name, "zk", settings=settings, environment=lambda _: journal)
 
@@ -60,13 +60,13 @@ class Watched:
         alarm = self._alarms[name]
 
         def as_expected() -> bool:
-            minute = [told for instance, told in dict(self._lines.newest).items() if self._region.machine(instance).on]
-            return any(alarm.metric in told for told in minute) and alarm.rings("zk", [minute] * alarm.minutes) == fires
+            minute = [document for instance, document in dict(self._lines.newest).items() if self._region.machine(instance).on]
+            return any(alarm.metric in document for document in minute) and alarm.fires("zk", [minute] * alarm.minutes) == fires
 
-        self._region.wait_until(as_expected, f"the alarm {name} {'fires' if fires else 'is silent'}", LONG)
+        self._region.wait_until(as_expected, f"the alarm {name} {'fires' if fires else 'is silent'}", LONG_TIMEOUT_SECONDS)
 
 
-def small_volume(machine: Machine, size: str) -> None:
+def power_off_and_limit_volume(machine: Machine, size: str) -> None:
     """Switch the machine off, and give its data a file system of its own."""
     machine.power_cut()
     try:

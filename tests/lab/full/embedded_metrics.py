@@ -15,7 +15,7 @@ from moto.logs.models import LogGroup
 
 
 @contextmanager
-def extracted() -> Iterator[None]:
+def extract_embedded_metrics() -> Iterator[None]:
     """Make metrics of the log events that arrive inside this block."""
     put = LogGroup.put_log_events
 
@@ -23,7 +23,7 @@ def extracted() -> Iterator[None]:
         backend = cloudwatch_backends[group.account_id][group.region]
         for event in log_events:
             if event["message"].startswith("{") and '"_aws"' in event["message"]:
-                for namespace, data in metrics_in(json.loads(event["message"])):
+                for namespace, data in metric_data_of(json.loads(event["message"])):
                     backend.put_metric_data(namespace, data)
         return put(group, log_stream_name, log_events)
 
@@ -31,9 +31,9 @@ def extracted() -> Iterator[None]:
         yield
 
 
-def metrics_in(document: Mapping[str, Any]) -> Iterable[tuple[str, list[dict[str, Any]]]]:
+def metric_data_of(document: Mapping[str, Any]) -> Iterable[tuple[str, list[dict[str, Any]]]]:
     """Yield the arguments of PutMetricData that say the same as the document."""
-    moment = datetime.fromtimestamp(document["_aws"]["Timestamp"] / 1000, UTC).replace(tzinfo=None)
+    timestamp = datetime.fromtimestamp(document["_aws"]["Timestamp"] / 1000, UTC).replace(tzinfo=None)
     for directive in document["_aws"]["CloudWatchMetrics"]:
         for names in directive["Dimensions"]:
             dimensions = [{"Name": name, "Value": document[name]} for name in names]
@@ -44,7 +44,7 @@ def metrics_in(document: Mapping[str, Any]) -> Iterable[tuple[str, list[dict[str
                         "MetricName": metric["Name"],
                         "Unit": metric["Unit"],
                         "Value": document[metric["Name"]],
-                        "Timestamp": moment,
+                        "Timestamp": timestamp,
                         "Dimensions": dimensions,
                     }
                     for metric in directive["Metrics"]

@@ -7,21 +7,21 @@ from typing import NamedTuple
 from tests.lab.machines import Machine
 from tests.lab.region import Region
 
-LOGS = ("cloud-init-output.log", "recover.log", "shutdown.log")
-STAMP = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ (.*)")
+FOLLOWED_LOGS = ("cloud-init-output.log", "recover.log", "shutdown.log")
+TIMESTAMPED_LINE_PATTERN = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ (.*)")
 
 # These sentences are left out: waiting is normal, and the demo itself looks for health and the timers. After a lost race, zkboot
 # tries again at once. A cycle ends when its machine is shut down.
-LEFT_OUT = re.compile(
+IGNORED_LINE_PATTERN = re.compile(
     r"waiting|healthy|recovery every|serving as|not serving|gave up|no ensemble to join was found|nobody leads yet"
     r"|.*(looking|checking) again$|.*changed meanwhile$|zkboot: ended by|no last report|zkboot \S+ sets up"
 )
-OF_THE_REGION = re.compile(
+REGION_EVENT_PATTERN = re.compile(
     r"(?P<who>i-\w+):? (?P<what>launched at .*|is in service|is being terminated.*|is shutting down|is terminated)$"
 )
 
 
-class Sentence(NamedTuple):
+class LogEvent(NamedTuple):
     """One event of the instance `who`. `quoted` is True for a log line of zkboot, and False for an event of the region."""
 
     who: str
@@ -29,7 +29,7 @@ class Sentence(NamedTuple):
     quoted: bool
 
 
-class Witness:
+class LogFollower:
     """A reader of the region's events and the machines' logs. `new_events()` yields what is new since the last call."""
 
     def __init__(self, region: Region) -> None:
@@ -38,34 +38,34 @@ class Witness:
         self._read: dict[tuple[str, str], int] = {}  # (instance, log) -> bytes that were read
         self._said: set[tuple[str, str]] = set()
 
-    def news(self) -> Iterator[Sentence]:
+    def new_events(self) -> Iterator[LogEvent]:
         # Read the logs first, because a machine's sentence is often the reason for the region's next event.
         for machine in list(self._region.machines.values()):
-            for name in LOGS:
+            for name in FOLLOWED_LOGS:
                 yield from self._of(machine, name)
-        story = self._region.story[self._told :]
-        self._told += len(story)
-        for _, sentence in story:
-            if match := OF_THE_REGION.match(sentence):
-                yield Sentence(match["who"], match["what"].partition(": ")[0], quoted=False)
+        events = self._region.story[self._told :]
+        self._told += len(events)
+        for _, sentence in events:
+            if match := REGION_EVENT_PATTERN.match(sentence):
+                yield LogEvent(match["who"], match["what"].partition(": ")[0], quoted=False)
 
     def forget(self) -> None:
         """Start a new chapter, in which earlier sentences may appear again."""
         self._said.clear()
 
-    def _of(self, machine: Machine, name: str) -> Iterator[Sentence]:
-        path, place = machine.root / name, (machine.instance_id, name)
+    def _of(self, machine: Machine, name: str) -> Iterator[LogEvent]:
+        path, log_key = machine.root / name, (machine.instance_id, name)
         if not path.exists():
             return
         with open(path, "rb") as file:
-            file.seek(self._read.get(place, 0))
-            whole = file.read().rpartition(b"\n")[0]
-        if not whole:
+            file.seek(self._read.get(log_key, 0))
+            complete_lines = file.read().rpartition(b"\n")[0]
+        if not complete_lines:
             return
-        self._read[place] = self._read.get(place, 0) + len(whole) + 1
-        for line in whole.decode(errors="replace").splitlines():
-            match = STAMP.fullmatch(line)
+        self._read[log_key] = self._read.get(log_key, 0) + len(complete_lines) + 1
+        for line in complete_lines.decode(errors="replace").splitlines():
+            match = TIMESTAMPED_LINE_PATTERN.fullmatch(line)
             text = match[1] if match else line
-            if not LEFT_OUT.match(text) and (machine.instance_id, text) not in self._said:
+            if not IGNORED_LINE_PATTERN.match(text) and (machine.instance_id, text) not in self._said:
                 self._said.add((machine.instance_id, text))
-                yield Sentence(machine.instance_id, text, quoted=True)
+                yield LogEvent(machine.instance_id, text, quoted=True)

@@ -10,11 +10,11 @@ from moto.iam.access_control import IAMUserAccessKey
 from moto.iam.models import iam_backends
 from moto.iam.responses import IamResponse
 
-from tests.lab.iam import ACCOUNT, ADMIN, PARTITION, Call, allowed
+from tests.lab.iam import ACCOUNT, ADMIN, PARTITION, ApiCall, policies_allow
 
 
 @contextmanager
-def told() -> Iterator[None]:
+def patch_moto_policy_simulation() -> Iterator[None]:
     """Answer the call inside this block."""
 
     def simulated(response: Any) -> ActionResult:
@@ -25,9 +25,9 @@ def told() -> Iterator[None]:
             policies = tuple(IAMUserAccessKey(ACCOUNT, PARTITION, key, {}).collect_policies())
         else:  # the region's administrator is no user of moto's
             policies = ADMIN.policies
-        calls = [Call("", "", response.region, action, ("*",), {}, "query") for action in response._get_param("ActionNames")]
+        calls = [ApiCall("", "", response.region, action, ("*",), {}, "query") for action in response._get_param("ActionNames")]
         results = [
-            {"EvalActionName": call.action, "EvalDecision": "allowed" if allowed(call, policies) else "implicitDeny"}
+            {"EvalActionName": call.action, "EvalDecision": "allowed" if policies_allow(call, policies) else "implicitDeny"}
             for call in calls
         ]
         return ActionResult({"EvaluationResults": results, "IsTruncated": False})

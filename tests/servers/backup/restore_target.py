@@ -3,21 +3,21 @@
 from pathlib import Path
 
 from tests.lab.servers import Machine
-from tests.lab.stream import node_backups
-from tests.servers.backup.ensemble import Place
+from tests.lab.stream import make_node_backups
+from tests.servers.backup.ensemble import BackupNode
 from zkboot.backup.manifest import Manifest
 from zkboot.model import ClusterIdentity, Configuration
 from zkboot.zookeeper.disk import NodeDisk
 from zkboot.zookeeper.server import NodeServer
 
-NEXT, NAME = ClusterIdentity("c0ffee", 2), "restore-2"
-FLOOR = 70_000  # higher than the epoch of every server here
+NEXT_IDENTITY, RESTORE_NAME = ClusterIdentity("c0ffee", 2), "restore-2"
+EPOCH_FLOOR = 70_000  # higher than the epoch of every server here
 
 
-class Other:
+class RestoreTarget:
     """A second machine that can read the backups of a `BackupNode`."""
 
-    def __init__(self, place: Place, root: Path, *, logs: bool = False) -> None:
+    def __init__(self, place: BackupNode, root: Path, *, logs: bool = False) -> None:
         self.machine = Machine(root, 1)
         aside = f"{root}/logs/log" if logs else self.machine.settings.node.data_dir
         whole = self.machine.settings._replace(
@@ -29,12 +29,12 @@ class Other:
         self.settings = self.machine.settings = whole
         self.disk, self.machine.server = NodeDisk(whole), NodeServer(whole)
         self.machine.disk = self.disk
-        self.backups = node_backups(place.store, whole)
+        self.backups = make_node_backups(place.store, whole)
         self.said: list[str] = []
 
     def unpack(self, manifest: Manifest) -> None:
         self.backups.download_to_quarantine(
-            self.settings.backup.prefix + manifest.name, NAME, NEXT, 1, self.said.append, lambda: None
+            self.settings.backup.prefix + manifest.name, RESTORE_NAME, NEXT_IDENTITY, 1, self.said.append, lambda: None
         )
 
     def hold(self) -> tuple[object, list[str]]:

@@ -37,7 +37,7 @@ RECORD = ClusterRecord(17, "n", "c1", SCOPE, 2, GenerationState.CREATED, "i-1", 
 INSTANCES = {f"i-{i}": Instance(f"i-{i}", f"10.0.0.{i}", ZONES[i], "running", "InService") for i in (1, 3, 4)}
 INSTANCES["i-2"] = Instance("i-2", "10.0.0.2", "eu-west-1b", "terminated", "")
 DATA = DiskData(3, 3, 0x30000003F, CONFIGURATION)
-SERVING = Observation(
+SERVING_OBSERVATION = Observation(
     me=LocalNode("i-1", "10.0.0.1", "eu-west-1a", SCOPE),
     limits=Limits(),
     cluster="demo",
@@ -55,8 +55,8 @@ SERVING = Observation(
 )
 CHANGE = Reconfiguration((Server(4, "10.0.0.4"),), (2,), CONFIGURATION.version)
 REASON = "server 4 takes the place of server 2 (i-2 is terminated)"
-TURN = CycleResult(SERVING, Decision(6, Action.RECONFIGURE, REASON, CHANGE), REASON)
-FIGURES = {
+CYCLE_RESULT = CycleResult(SERVING_OBSERVATION, Decision(6, Action.RECONFIGURE, REASON, CHANGE), REASON)
+SERVER_STATS = {
     1: ServerStats("3.9.7", 0, 12, 400_000.0),
     3: ServerStats("3.9.7", 2, 60, 90.0, refused=17),
     4: ServerStats("3.9.7", None, 0, 3.0),

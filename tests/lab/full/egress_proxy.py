@@ -26,12 +26,12 @@ from zkboot.tls import authority
 
 PORT = 3128
 SERVICES = ("autoscaling", "ec2", "logs", "s3", "ssm")
-SETTINGS = "Port {port}\nListen {address}\nConnectPort 443\nMaxClients 200\nTimeout 600\nLogLevel Connect\n"
-START = 'mount --bind "$1" /etc/hosts && exec tinyproxy -d -c "$2"'
-REQUEST = re.compile(r"Request \(file descriptor \d+\): (.+) HTTP/")
+TINYPROXY_CONFIG = "Port {port}\nListen {address}\nConnectPort 443\nMaxClients 200\nTimeout 600\nLogLevel Connect\n"
+START_SCRIPT = 'mount --bind "$1" /etc/hosts && exec tinyproxy -d -c "$2"'
+REQUEST_LOG_PATTERN = re.compile(r"Request \(file descriptor \d+\): (.+) HTTP/")
 
 
-class WayOut:
+class EgressProxy:
     """The proxy at `url`, inside a `with` block. S3 has one bucket there."""
 
     def __init__(self, region: FullRegion, bucket: str) -> None:
@@ -45,16 +45,16 @@ class WayOut:
         self.url = f"http://{self._address}:{PORT}"
         names = [f"{service}.{REGION}.amazonaws.com" for service in (*SERVICES, f"{bucket}.s3")]
         (self._folder / "hosts").write_text(f"{self._address} {' '.join(names)}\n")
-        (self._folder / "proxy.conf").write_text(SETTINGS.format(port=PORT, address=self._address))
+        (self._folder / "proxy.conf").write_text(TINYPROXY_CONFIG.format(port=PORT, address=self._address))
         now = time.time()
         ours = authority.create_ca("clients", "lab", now)
         (self._folder / "aws.pem").write_text(authority.issue_certificate(ours, "aws", names, now, 1).pem)
-        self._image = region.register(trusting(region.image, ours.certificate_pem, self._folder / "image"))
+        self._image = region.register(with_trusted_ca(region.image, ours.certificate_pem, self._folder / "image"))
 
-    def __enter__(self) -> "WayOut":
+    def __enter__(self) -> "EgressProxy":
         tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         tls.load_cert_chain(self._folder / "aws.pem")
-        served = by_own_names(self._gateway)
+        served = serve_aws_hostnames(self._gateway)
         self._aws = make_server(self._address, 443, served, threaded=True, request_handler=QuietHandler, ssl_context=tls)
         threading.Thread(target=self._aws.serve_forever, kwargs={"poll_interval": 0.05}, daemon=True).start()
         self._start()
@@ -82,11 +82,11 @@ class WayOut:
 
     def requests(self) -> set[str]:
         """Return what the proxy was asked for, by its own log: `CONNECT s3.eu-west-1.amazonaws.com:443`."""
-        return set(REQUEST.findall(self._log.read_text()))
+        return set(REQUEST_LOG_PATTERN.findall(self._log.read_text()))
 
     def _start(self) -> None:
         """Start the proxy. It ends with this thread, and with this process."""
-        alone = ["setpriv", "--pdeathsig", "KILL", "unshare", "--mount", "sh", "-c", START, "proxy"]
+        alone = ["setpriv", "--pdeathsig", "KILL", "unshare", "--mount", "sh", "-c", START_SCRIPT, "proxy"]
         with open(self._log, "ab") as log:
             files = (str(self._folder / name) for name in ("hosts", "proxy.conf"))
             self._proxy = subprocess.Popen([*alone, *files], stdin=subprocess.DEVNULL, stdout=log, stderr=log)
@@ -96,7 +96,7 @@ class WayOut:
         self._proxy.wait()
 
 
-def by_own_names(gateway: Gateway) -> Callable[[dict[str, Any], Any], Iterable[bytes]]:
+def serve_aws_hostnames(gateway: Gateway) -> Callable[[dict[str, Any], Any], Iterable[bytes]]:
     """Return the gateway as an application for requests to AWS's own host names. Some name a bucket: BUCKET.s3.REGION..."""
 
     def answer(environ: dict[str, Any], start_response: Any) -> Iterable[bytes]:
@@ -112,7 +112,7 @@ def by_own_names(gateway: Gateway) -> Callable[[dict[str, Any], Any], Iterable[b
     return answer
 
 
-def trusting(image: Image, certificate: str, layer: Path) -> Image:
+def with_trusted_ca(image: Image, certificate: str, layer: Path) -> Image:
     """Return the image with one more authority in the system's list, as update-ca-certificates(8) adds it."""
     listed = SYSTEM_CA_BUNDLE.lstrip("/")
     known = next(path for folder in reversed(image.layers) if (path := folder / listed).exists())

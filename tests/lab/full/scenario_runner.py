@@ -11,27 +11,27 @@ from typing import NamedTuple
 from tests.lab import interrupts
 from tests.lab.errors import LabError, NotPossibleHere
 from tests.lab.full import image
-from tests.lab.full.apply import SCALE, STACK, Applied
-from tests.lab.full.base import PLAIN, Base
+from tests.lab.full.apply import SCALE_COMMAND, STACK_FOLDER, ExampleStack
+from tests.lab.full.base import DEFAULT_BASE, BaseImage
 from tests.lab.full.region import FullRegion
-from tests.lab.full.stories import STORIES, Story
+from tests.lab.full.scenario_list import SCENARIOS, Scenario
 from tests.lab.group import Group
+from tests.lab.log_follower import LogFollower
 from tests.lab.machines import CHECKOUT
-from tests.lab.narrator import SHORT, Narrator
-from tests.lab.settings import FASTER
-from tests.lab.story import LONG, created_once, every_write_kept
-from tests.lab.witness import Witness
+from tests.lab.narrator import SHORT_ID_LENGTH, Narrator
+from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, assert_generation_created, assert_no_write_lost
+from tests.lab.settings import FAST_SETTINGS
 
 PYTHON = sys.executable.removeprefix(f"{CHECKOUT}/")
-LOOK_EVERY = 0.3  # seconds
+POLL_INTERVAL_SECONDS = 0.3  # seconds
 # cloud-init prints these lines on every machine: addresses, host keys.
-CHATTER = re.compile(
+CLOUD_INIT_NOISE_PATTERN = re.compile(
     r"ci-info: |Cloud-init v\. |Generating public/private |Your (identification|public key) |The key|SHA256:|[+|].*[+|]$"
 )
-INSTEAD = "the logs of its instances are kept: {}"
+KEPT_LOGS_MESSAGE = "the logs of its instances are kept: {}"
 
 
-class Told(NamedTuple):
+class ScenarioResult(NamedTuple):
     """The result of one scenario: a row of the final table."""
 
     title: str
@@ -39,52 +39,52 @@ class Told(NamedTuple):
     well: bool
 
 
-def tell(only: str, keep: bool, base: Base = PLAIN) -> bool:
+def run_scenarios(only: str, keep: bool, base: BaseImage = DEFAULT_BASE) -> bool:
     """Build the image, launch the instances and play the scenarios. Returns whether every scenario succeeded."""
     # kazoo warns of every lost connection, and these scenarios lose many connections.
     logging.getLogger("kazoo").setLevel(logging.CRITICAL)
-    chosen = choose(only)
-    ends = not keep and (not only or STACK in only.split(","))
+    chosen = choose_scenarios(only)
+    ends = not keep and (not only or STACK_FOLDER in only.split(","))
     with Narrator(len(chosen) + 2 + ends) as narrator:
         narrator.chapter(1, "The image")
         moves = narrator.moves if narrator.console.is_terminal else lambda line: narrator.plain(f"  {line}", "dim")
-        golden = image.ensure(moves, chosen=base)
+        golden = image.ensure_image(moves, chosen=base)
         narrator.reached(f"{golden.name}")
         with FullRegion(golden) as region:
             try:
-                return Telling(narrator, region).run(chosen, ends, keep)
+                return ScenarioRunner(narrator, region).run(chosen, ends, keep)
             finally:
                 # The region must clean up completely, even if the operator presses Ctrl-C again.
                 interrupts.ignore()
 
 
-def choose(only: str) -> list[Story]:
+def choose_scenarios(only: str) -> list[Scenario]:
     names = [name for name in only.split(",") if name] if only != "none" else []
-    known = {story.name: story for story in STORIES}
-    if unknown := [name for name in names if name not in (*known, STACK)]:
-        raise LabError(f"no story {unknown[0]!r}: there is {', '.join(known)}, {STACK} (and none)")
-    return [known[name] for name in names if name != STACK] if only else list(STORIES)
+    known = {scenario.name: scenario for scenario in SCENARIOS}
+    if unknown := [name for name in names if name not in (*known, STACK_FOLDER)]:
+        raise LabError(f"no story {unknown[0]!r}: there is {', '.join(known)}, {STACK_FOLDER} (and none)")
+    return [known[name] for name in names if name != STACK_FOLDER] if only else list(SCENARIOS)
 
 
-class Telling:
+class ScenarioRunner:
     def __init__(self, narrator: Narrator, region: FullRegion) -> None:
         self.narrator = narrator
         self.region = region
-        self.witness = Witness(region)
-        self.told: list[Told] = []
+        self.witness = LogFollower(region)
+        self.told: list[ScenarioResult] = []
         self.watched = threading.Event()
         self.stack = self.copied()
 
-    def copied(self) -> Applied | None:
+    def copied(self) -> ExampleStack | None:
         try:
-            return Applied(self.region, self.region.path / STACK, "zk")
+            return ExampleStack(self.region, self.region.path / STACK_FOLDER, "zk")
         except NotPossibleHere as error:
             self.narrator.failed(f"NOT PROVED: what Terraform makes; the group is the lab's own: {error}")
             return None
 
-    def run(self, stories: list[Story], ends: bool, keep: bool) -> bool:
+    def run(self, scenarios: list[Scenario], ends: bool, keep: bool) -> bool:
         """Play the scenarios. `ends` says whether Terraform also scales and destroys the stack at the end."""
-        faster = ", ".join(f"{key} {value:g}" for table in FASTER.values() for key, value in table.items())
+        faster = ", ".join(f"{key} {value:g}" for table in FAST_SETTINGS.values() for key, value in table.items())
         self.narrator.plain(f"Faster here than in production: {faster} (ms and s).", "dim")
         if self.region.no_volumes:
             self.narrator.failed(
@@ -95,19 +95,19 @@ class Telling:
         try:
             by = "Terraform applies the stack" if self.stack else "A group is made"
             self.narrator.chapter(2, f"{by}: three instances are launched from the image, and become an ensemble")
-            well = self.one("three empty instances become an ensemble", self.fresh)
-            for number, story in enumerate(stories, 3):
-                if well:
-                    self.narrator.chapter(number, story.title)
+            passed = self.one("three empty instances become an ensemble", self.fresh)
+            for number, scenario in enumerate(scenarios, 3):
+                if passed:
+                    self.narrator.chapter(number, scenario.title)
                     self.witness.forget()
-                    well = self.one(story.title, lambda story=story: self.story(story))
-            if well and ends and self.stack:
-                self.narrator.chapter(len(stories) + 3, "Terraform scales it, has nothing more to plan, and destroys it")
-                well = self.one("terraform apply, plan and destroy", lambda: self.end(self.stack))
-            self.account(len(stories) + 1 + bool(ends and self.stack))
+                    passed = self.one(scenario.title, lambda scenario=scenario: self.story(scenario))
+            if passed and ends and self.stack:
+                self.narrator.chapter(len(scenarios) + 3, "Terraform scales it, has nothing more to plan, and destroys it")
+                passed = self.one("terraform apply, plan and destroy", lambda: self.end(self.stack))
+            self.account(len(scenarios) + 1 + bool(ends and self.stack))
             if keep and self.told[0].well:
                 self.stay(self.zk)
-            return well
+            return passed
         finally:
             self.watched.set()
             watching.join()
@@ -116,21 +116,23 @@ class Telling:
         if self.stack:
             self.stack.apply()
         self.zk = zk = self.stack.group if self.stack else self.region.group(3)
-        with every_write_kept(zk):
-            zk.wait_serving(3, LONG)
-        zk.wait_until(lambda: all(machine.said("finished at") for machine in zk.living), "cloud-init has ended", LONG)
-        created_once(zk)
+        with assert_no_write_lost(zk):
+            zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
+        zk.wait_until(
+            lambda: all(machine.said("finished at") for machine in zk.living), "cloud-init has ended", LONG_TIMEOUT_SECONDS
+        )
+        assert_generation_created(zk)
 
-    def story(self, story: Story) -> None:
+    def story(self, story: Scenario) -> None:
         story.tell(self.zk)
-        self.zk.wait_serving(3, LONG)
+        self.zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
 
-    def end(self, stack: Applied) -> None:
-        with every_write_kept(self.zk):
+    def end(self, stack: ExampleStack) -> None:
+        with assert_no_write_lost(self.zk):
             stack.apply("-var=desired_capacity=5")
-            self.zk.wait_serving(5, LONG)
+            self.zk.wait_serving(5, LONG_TIMEOUT_SECONDS)
             stack.scale_by_hand(3)
-            self.zk.wait_serving(3, LONG)
+            self.zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
         assert (changes := stack.plan()) == {}, changes
         assert stack.destroyed() == [stack.BUCKET], "destroy leaves what it must not, or takes what it must keep"
 
@@ -142,29 +144,29 @@ class Telling:
             tell()
             well = True
         except (LabError, AssertionError) as error:
-            self.narrator.failed(f"{error}\n{self.region.last_words()}")
-            self.narrator.plain(INSTEAD.format(self.region.path))
-        self.told.append(Told(title, self.narrator.seconds - began, well))
+            self.narrator.failed(f"{error}\n{self.region.log_excerpt()}")
+            self.narrator.plain(KEPT_LOGS_MESSAGE.format(self.region.path))
+        self.told.append(ScenarioResult(title, self.narrator.seconds - began, well))
         if well:
             self.narrator.reached(f"after {self.told[-1].seconds:.1f} s: every acknowledged write was read back")
         return well
 
     def account(self, expected: int) -> None:
-        rows = [(told.title, f"{told.seconds:.1f} s", "yes" if told.well else "NO") for told in self.told]
-        total = (f"{sum(told.well for told in self.told)} of {expected} went well", f"{self.narrator.seconds:.0f} s", "")
+        rows = [(result.title, f"{result.seconds:.1f} s", "yes" if result.well else "NO") for result in self.told]
+        total = (f"{sum(result.well for result in self.told)} of {expected} went well", f"{self.narrator.seconds:.0f} s", "")
         self.narrator.table("What was told", ("story", "time", "every write kept"), rows, total)
 
     def watch(self) -> None:
         """Print the events of the region and its instances as they happen, until the end."""
-        while not self.watched.wait(LOOK_EVERY):
+        while not self.watched.wait(POLL_INTERVAL_SECONDS):
             with suppress(OSError):
-                for who, text, quoted in self.witness.news():
-                    if not CHATTER.match(text):
+                for who, text, quoted in self.witness.new_events():
+                    if not CLOUD_INIT_NOISE_PATTERN.match(text):
                         self.narrator.happens(who, text, quoted)
 
     def stay(self, zk: Group) -> None:
         self.narrator.plain("\nThe region runs on. In another terminal:", "bold")
-        name = zk.living[0].instance_id[:SHORT]
+        name = zk.living[0].instance_id[:SHORT_ID_LENGTH]
         for command, what in (
             ("make lab-shell", "the instances"),
             (f"make lab-shell I={name}", "a shell in one; then, in it:"),
@@ -183,5 +185,5 @@ class Telling:
         """Yield the commands for an operator who has no shell on an instance."""
         at, cluster = f"{PYTHON} -m tests.lab.full typed", self.zk.plan.cluster
         yield f"{at} terraform apply -var desired_capacity=5", "the same by Terraform"
-        yield f"{at} aws {SCALE} zkboot-{cluster} --desired-capacity 3", "and by the AWS CLI"
+        yield f"{at} aws {SCALE_COMMAND} zkboot-{cluster} --desired-capacity 3", "and by the AWS CLI"
         yield f"{at} zkboot logs --cluster {cluster} --since 1h", "the ensemble's story, out of the log group"
