@@ -18,12 +18,25 @@ __version__ = "0.10.0"
 # Kept names that took other arguments in a release, and never moved: the table of former names is not asked for them.
 # Their former variants are in `legacy.in_place`.
 CHANGED_IN_PLACE = {
-    "zkboot.actions.state_writes": ("own_claim", "put_report", "report_membership"),
-    "zkboot.backup.tarball": ("Written",),
-    "zkboot.model.facts": ("Disk",),
+    "zkboot.actions.context": ("ActionContext",),
+    "zkboot.backup.catalogue": ("Catalogue",),
+    "zkboot.cli.parser": ("Parser",),
+    "zkboot.loop.pause": ("Pause",),
     "zkboot.model.cycle": ("Decision", "Observation"),
+    "zkboot.model.facts": ("Disk", "Group", "Limits"),
+    "zkboot.model.stored": ("Report",),
+    "zkboot.policy.cluster_view": ("ClusterView",),
+    "zkboot.policy.majority_lost": ("wait_for_election", "wait_for_reports"),
+    "zkboot.policy.member": ("wait_or_restart",),
+    "zkboot.policy.no_quorum": ("start_with_own_data",),
+    "zkboot.policy.node_view": ("NodeView",),
     "zkboot.policy.table": ("Row",),
-    "zkboot.zookeeper.protocol.ensemble_requests": ("Session",),
+    "zkboot.record.store": ("read_report", "read_reports"),
+    "zkboot.stream.replay": ("Stream",),
+    "zkboot.stream.segments": ("Segment",),
+    "zkboot.tls.status": ("TlsStatus",),
+    "zkboot.world": ("World",),
+    "zkboot.zookeeper.disk": ("NodeDisk",),
 }
 
 

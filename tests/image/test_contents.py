@@ -142,9 +142,9 @@ def test_the_class_data_archive_is_taken_by_the_server_that_zkboot_starts(image:
 TAKE_THE_ARCHIVE = """
 import os
 from zkboot.settings.keys import Aws, Node, Settings
-from zkboot.zookeeper import jvm
+from zkboot.zookeeper.process import jvm
 settings = Settings("test", Aws("bucket"), Node(conf_dir="/nowhere", service="process"))
-arguments = jvm.arguments(settings, 1024**3)
+arguments = jvm.build_arguments(settings, 1024**3)
 arguments[arguments.index("-Xshare:auto")] = "-Xshare:on"
 os.execvp("java", ["java", "-Xlog:cds=warning", "-Xlog:class+path=warning", *arguments])
 """

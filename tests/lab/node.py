@@ -29,7 +29,7 @@ def main() -> int | None:
     SystemClock.now = lambda _: time.time() + float(os.environ.get("ZKBOOT_LAB_CLOCK_OFFSET", "0"))
     SystemClock.boot_id = lambda _: os.environ["ZKBOOT_LAB_BOOT"]
     if "ZKBOOT_LAB_JOURNAL" in os.environ:
-        import zkboot.monitoring.figures
+        import zkboot.monitoring.metrics_collector
 
         zkboot.monitoring.metrics_collector.JOURNAL_SOCKET_PATH = os.environ["ZKBOOT_LAB_JOURNAL"]
     install_step_faults()

@@ -124,7 +124,17 @@ def row_is(sentence: str, number: int, when: Callable[[ClusterView], bool]) -> M
 
 ORIGINAL: dict[str, Any] = {
     name: getattr(getattr_static(ClusterView, name), "func", getattr_static(ClusterView, name))
-    for name in ("terminated", "spares", "registered", "voters", "holdings", "lost", "promised", "living", "disks")
+    for name in (
+        "instance_is_terminated",
+        "promotable_spares",
+        "registered_instances",
+        "newest_known_voters",
+        "ranked_survivor_data",
+        "voter_is_lost",
+        "promised_to_stay_stopped",
+        "surviving_instances",
+        "committed_configurations_by_instance",
+    )
 }
 
 
@@ -138,7 +148,7 @@ def listed(w: ClusterView, instance: str) -> str | None:
 
 
 def gone_if_not_running(w: ClusterView, instance: str) -> bool:
-    return listed(w, instance) in ("stopped", "terminated") or bool(ORIGINAL["terminated"](w, instance))
+    return listed(w, instance) in ("stopped", "terminated") or bool(ORIGINAL["instance_is_terminated"](w, instance))
 
 
 def gone_if_being_taken(w: ClusterView, instance: str) -> bool:
@@ -146,7 +156,7 @@ def gone_if_being_taken(w: ClusterView, instance: str) -> bool:
         instance != w.observation.me.instance_id
         and w.group is not None
         and ((i := w.group.instances.get(instance)) is not None and i.lifecycle.startswith("Terminating"))
-    ) or bool(ORIGINAL["terminated"](w, instance))
+    ) or bool(ORIGINAL["instance_is_terminated"](w, instance))
 
 
 def gone_at_once(w: ClusterView, instance: str) -> bool:
@@ -156,13 +166,13 @@ def gone_at_once(w: ClusterView, instance: str) -> bool:
         and instance not in w.group.instances
         and instance != w.observation.me.instance_id
     )
-    return missing or bool(ORIGINAL["terminated"](w, instance))
+    return missing or bool(ORIGINAL["instance_is_terminated"](w, instance))
 
 
 def gone_by_any_answer(w: ClusterView, instance: str) -> bool:
     held = w.observation.condition_ages.get(unlisted_condition_name(instance))
     missing = w.group is not None and instance not in w.group.instances and instance != w.observation.me.instance_id
-    return (missing and held is not None and held.seconds > 14) or bool(ORIGINAL["terminated"](w, instance))
+    return (missing and held is not None and held.seconds > 14) or bool(ORIGINAL["instance_is_terminated"](w, instance))
 
 
 def gone_though_just_claimed(w: ClusterView, instance: str) -> bool:
@@ -209,19 +219,23 @@ def any_report_speaks(w: ClusterView, instance: str) -> bool:
 
 def voters_present(w: ClusterView) -> Any:
     """Count only the voters that are not lost, like tools that take the number of answering servers as the ensemble's size."""
-    return tuple(v for v in ORIGINAL["voters"](w) if not w.voter_is_lost(v))
+    return tuple(v for v in ORIGINAL["newest_known_voters"](w) if not w.voter_is_lost(v))
 
 
 def lost_if_silent(w: ClusterView, server: Any) -> bool:
     holder = w.instance_id_of(server)
     report = w.reports.get(holder) if holder else None
-    return report is None or report.holds in (ReportedState.STOPPED, ReportedState.UNKNOWN) or bool(ORIGINAL["lost"](w, server))
+    return (
+        report is None
+        or report.holds in (ReportedState.STOPPED, ReportedState.UNKNOWN)
+        or bool(ORIGINAL["voter_is_lost"](w, server))
+    )
 
 
 def lost_if_joining(w: ClusterView, server: Any) -> bool:
     holder = w.instance_id_of(server)
     report = w.reports.get(holder) if holder else None
-    return (report is not None and report.holds is ReportedState.JOINING) or bool(ORIGINAL["lost"](w, server))
+    return (report is not None and report.holds is ReportedState.JOINING) or bool(ORIGINAL["voter_is_lost"](w, server))
 
 
 def lost_only_if_dead(w: ClusterView, server: Any) -> bool:
@@ -255,7 +269,7 @@ def everything_counts(w: ClusterView, identity: Any) -> bool:
 
 
 def own_by_id_alone(w: ClusterView, configuration: Any) -> Any:
-    return configuration.server(w.own_server_id) if configuration is not None and w.own_server_id is not None else None
+    return configuration.find_server(w.own_server_id) if configuration is not None and w.own_server_id is not None else None
 
 
 def goes_with_archives(w: ClusterView) -> bool:
@@ -359,123 +373,151 @@ def always(*_: object) -> bool:
 
 
 HAND_MADE: tuple[Mutant, ...] = (
-    word("a stopped instance counts as terminated", "terminated", gone_if_not_running),
-    word("a terminating instance counts as terminated", "terminated", gone_if_being_taken),
-    word("an instance that EC2 does not list once counts as terminated", "terminated", gone_at_once),
-    word("an instance counts as terminated by an answer that lacks this node too", "terminated", gone_by_any_answer),
-    word("a new instance that EC2 does not list yet counts as terminated", "terminated", gone_though_just_claimed),
-    word("no instance ever counts as terminated", "terminated", nothing),
-    word("a server is matched by its id alone", "is_own", own_by_id_alone),
-    word("outdated data reports count", "valid", speaks_without_freshness),
-    word("data reports of an old revision count", "valid", speaks_at_any_revision),
-    word("too few voters at an older revision of the record count", "found_too_few", found_at_any_revision),
-    word("any report counts", "valid", any_report_speaks),
-    word("an `empty` report counts only if it is new", "valid", empty_needs_freshness),
-    word("a silent voter is lost", "lost", lost_if_silent),
-    word("a joining voter is lost", "lost", lost_if_joining),
-    word("a promise from before an adoption counts", "outdated", nothing),
-    word("an empty voter is not lost", "lost", lost_only_if_dead),
-    word("the voters are the servers that are present", "voters", voters_present),
-    word("a proposal that a power cut has undone counts as never committed", "lost_successor", lambda w: None),
-    word("half of the voters are enough", "too_few", lambda w: 2 * len(w.remaining_voters) < len(w.newest_known_voters)),
-    word("one voter is enough", "too_few", lambda w: not w.remaining_voters),
-    word("two survivors wait no more than one", "sole_survivor", lambda w: w.observation.server.mode is Mode.NONE),
-    word("a promise to stay stopped has no effect", "promised", nothing),
-    word("any earlier fence ends a promise", "promised", promise_ended_by_any_fence),
+    word("a stopped instance counts as terminated", "instance_is_terminated", gone_if_not_running),
+    word("a terminating instance counts as terminated", "instance_is_terminated", gone_if_being_taken),
+    word("an instance that EC2 does not list once counts as terminated", "instance_is_terminated", gone_at_once),
+    word("an instance counts as terminated by an answer that lacks this node too", "instance_is_terminated", gone_by_any_answer),
+    word("a new instance that EC2 does not list yet counts as terminated", "instance_is_terminated", gone_though_just_claimed),
+    word("no instance ever counts as terminated", "instance_is_terminated", nothing),
+    word("a server is matched by its id alone", "find_own_server_entry", own_by_id_alone),
+    word("outdated data reports count", "instance_has_valid_report", speaks_without_freshness),
+    word("data reports of an old revision count", "instance_has_valid_report", speaks_at_any_revision),
+    word("too few voters at an older revision of the record count", "majority_lost_age", found_at_any_revision),
+    word("any report counts", "instance_has_valid_report", any_report_speaks),
+    word("an `empty` report counts only if it is new", "instance_has_valid_report", empty_needs_freshness),
+    word("a silent voter is lost", "voter_is_lost", lost_if_silent),
+    word("a joining voter is lost", "voter_is_lost", lost_if_joining),
+    word("a promise from before an adoption counts", "report_predates_adoption", nothing),
+    word("an empty voter is not lost", "voter_is_lost", lost_only_if_dead),
+    word("the voters are the servers that are present", "newest_known_voters", voters_present),
+    word(
+        "a proposal that a power cut has undone counts as never committed",
+        "pending_configuration_with_lost_majority",
+        lambda w: None,
+    ),
+    word("half of the voters are enough", "majority_is_lost", lambda w: 2 * len(w.remaining_voters) < len(w.newest_known_voters)),
+    word("one voter is enough", "majority_is_lost", lambda w: not w.remaining_voters),
+    word("two survivors wait no more than one", "is_sole_survivor", lambda w: w.observation.server.mode is Mode.NONE),
+    word("a promise to stay stopped has no effect", "promised_to_stay_stopped", nothing),
+    word("any earlier fence ends a promise", "promised_to_stay_stopped", promise_ended_by_any_fence),
     word(
         "a promise is only the report",
-        "promised",
+        "promised_to_stay_stopped",
         lambda w: w.own_report is not None and w.own_report.holds is ReportedState.STOPPED,
     ),
     word(
-        "a promise is only the root disk's copy of it", "promised", lambda w: w.observation.disk.promised and w.own_report is None
+        "a promise is only the root disk's copy of it",
+        "promised_to_stay_stopped",
+        lambda w: w.observation.disk.promised and w.own_report is None,
     ),
     word(
         "an unfenced creation starts",
-        "fenced_creation",
+        "is_empty_seed_past_commit_point",
         lambda w: w.observation.disk.state is DiskState.EMPTY and w.observation.disk.seeded and w.observation.disk.marked,
     ),
-    word("an unmarked empty disk starts", "fenced_creation", lambda w: w.observation.disk.state is DiskState.EMPTY),
-    word("data of any generation counts", "counts", everything_counts),
-    word("no survivor's data counts", "holdings", lambda w: ()),
-    word("the survivor with the oldest data counts as the newest", "holdings", lambda w: ORIGINAL["holdings"](w)[::-1]),
-    word("any disk is of the generation", "of_generation", lambda w: w.observation.disk.identity is not None),
-    word("the seed never counts as lost", "seed_gone", nothing),
-    word("the seed is always the only voter", "only_seed_votes", always),
-    word("observers without all data are spares", "spares", spares_in_any_step),
-    word("terminating observers are spares", "spares", spares_being_taken),
-    word("no spare is ever found", "spares", lambda w: ()),
-    word("no second new server is ever found", "claimants", lambda w: ()),
-    word("a former member that only follows the leader joins as a second new server", "joins", always),
-    word("an instance of the observers' group may vote", "never_votes", lambda w, server: False),
-    word("this instance does not know that it is an observer", "observes", nothing),
-    helper("an observer joins beside members that may ignore its group", "older_members", lambda w: ()),
-    helper("an observer that began a generation votes forever", "stops_voting", lambda w: None),
+    word(
+        "an unmarked empty disk starts", "is_empty_seed_past_commit_point", lambda w: w.observation.disk.state is DiskState.EMPTY
+    ),
+    word("data of any generation counts", "data_is_current", everything_counts),
+    word("no survivor's data counts", "ranked_survivor_data", lambda w: ()),
+    word(
+        "the survivor with the oldest data counts as the newest",
+        "ranked_survivor_data",
+        lambda w: ORIGINAL["ranked_survivor_data"](w)[::-1],
+    ),
+    word("any disk is of the generation", "disk_is_of_current_generation", lambda w: w.observation.disk.identity is not None),
+    word("the seed never counts as lost", "seed_cannot_finish", nothing),
+    word("the seed is always the only voter", "seed_is_only_voter", always),
+    word("observers without all data are spares", "promotable_spares", spares_in_any_step),
+    word("terminating observers are spares", "promotable_spares", spares_being_taken),
+    word("no spare is ever found", "promotable_spares", lambda w: ()),
+    word("no second new server is ever found", "other_synced_joiners", lambda w: ()),
+    word("a former member that only follows the leader joins as a second new server", "instance_reports_joining", always),
+    word("an instance of the observers' group may vote", "server_is_in_observer_group", lambda w, server: False),
+    word("this instance does not know that it is an observer", "is_in_observer_group", nothing),
+    helper("an observer joins beside members that may ignore its group", "members_unaware_of_observer_group", lambda w: ()),
+    helper("an observer that began a generation votes forever", "give_up_vote_if_observer", lambda w: None),
     word(
         "everybody in the group is registered",
-        "registered",
+        "registered_instances",
         lambda w: tuple(sorted(w.group.instances.values())) if w.group else (),
     ),
-    word("the target may be even", "target", lambda w: min(5, max(w.group.desired, 1)) if w.group else 1),
-    word("the voters serving are all voters", "voters_serving", lambda w: w.quorum.configuration.voters if w.quorum else ()),
-    helper("an unfenced seed starts", "record_lets", unfenced),
+    word("the target may be even", "target_voter_count", lambda w: min(5, max(w.group.desired, 1)) if w.group else 1),
+    word("the voters serving are all voters", "serving_voters", lambda w: w.quorum.configuration.voters if w.quorum else ()),
+    helper("an unfenced seed starts", "record_allows_start", unfenced),
     Mutant("a disk forgets that its generation was replaced", patches=((ClusterView, "__init__", forgetful),)),
-    helper("no sentence says that a generation was replaced", "replaced_generation", lambda w: ""),
-    helper("every node counts as a voter", "votes", always),
-    helper("a pending configuration is always set aside", "pending_is_over", always),
-    helper("a pending configuration is never set aside", "pending_is_over", nothing),
-    helper("an instance with archives terminates at once", "holds_nothing", goes_with_archives),
-    helper("a terminating voter leaves although too few others serve", "stands_without_me", stands_with_any_majority),
+    helper("no sentence says that a generation was replaced", "describe_replaced_generation", lambda w: ""),
+    helper("every node counts as a voter", "node_is_voter", always),
+    helper("a pending configuration is always set aside", "pending_reconfiguration_is_obsolete", always),
+    helper("a pending configuration is never set aside", "pending_reconfiguration_is_obsolete", nothing),
+    helper("an instance with archives terminates at once", "node_has_no_cluster_data", goes_with_archives),
+    helper("a terminating voter leaves although too few others serve", "plan_removal_keeping_quorum", stands_with_any_majority),
     helper(
         "no backup is made when the group shrinks to zero",
-        "to_zero",
+        "terminate_last_member",
         lambda w, left: ORIGINAL_TO_ZERO(w, left)._replace(back_up=False),
     ),
-    helper("no data is from before zkboot", "not_adopted", lambda w: None),
-    helper("data from before zkboot is matched by its address alone", "not_adopted", before_zkboot_by_address),
-    helper("data from before zkboot counts although another instance has its id", "not_adopted", before_zkboot_whoever_holds_it),
-    helper("a member's own data counts as data from before zkboot", "not_adopted", before_zkboot_whatever_was_told),
-    helper("data from before zkboot counts only with a claim in the record", "not_adopted", before_zkboot_only_if_claimed),
-    helper("a server from before zkboot counts only if its data is found", "not_adopted", before_zkboot_only_with_its_data),
-    helper("data from before zkboot counts only while its server serves", "not_adopted", before_zkboot_only_while_serving),
-    word("a server that has accepted a later epoch is restarted forever", "epoch_ahead", nothing),
+    helper("no data is from before zkboot", "find_own_unadopted_server", lambda w: None),
+    helper("data from before zkboot is matched by its address alone", "find_own_unadopted_server", before_zkboot_by_address),
+    helper(
+        "data from before zkboot counts although another instance has its id",
+        "find_own_unadopted_server",
+        before_zkboot_whoever_holds_it,
+    ),
+    helper("a member's own data counts as data from before zkboot", "find_own_unadopted_server", before_zkboot_whatever_was_told),
+    helper(
+        "data from before zkboot counts only with a claim in the record",
+        "find_own_unadopted_server",
+        before_zkboot_only_if_claimed,
+    ),
+    helper(
+        "a server from before zkboot counts only if its data is found",
+        "find_own_unadopted_server",
+        before_zkboot_only_with_its_data,
+    ),
+    helper(
+        "data from before zkboot counts only while its server serves",
+        "find_own_unadopted_server",
+        before_zkboot_only_while_serving,
+    ),
+    word("a server that has accepted a later epoch is restarted forever", "accepted_epoch_is_ahead_of_leader", nothing),
     helper(
         "a server that has accepted a later epoch joins without a proof of the quorum",
-        "begin",
+        "start_joining",
         lambda w, text: make_decision(Action.JOIN, text),
     ),
-    helper("a server with a damaged disk counts as healthy", "serves_from_memory", member.decide_routine_duty),
-    helper("created with one voter", "count_created", created_with_one),
-    helper("a silent voter keeps its vote until it is terminated", "are_a_burden", only_if_terminated),
-    helper("any voter may become a spare", "demotable", any_voter_steps_back),
-    helper("a former single voter sets a pending configuration aside too early", "may_have_committed", nothing),
-    helper("a joining server's disk is checked while data is copied to it", "runs_as_joiner", joiner_with_a_whole_disk),
-    helper("a new server does not wait for a second one", "patience_over", always),
-    helper("a new server waits forever for a second one", "patience_over", nothing),
-    helper("a backup is never ahead", "backup_is_ahead", nothing),
-    helper("a backup of any generation is ahead", "backup_is_ahead", ahead_of_any_generation),
-    word("a seed never gives up a damaged backup", "given_up", nothing),
+    helper("a server with a damaged disk counts as healthy", "rejoin_for_damaged_disk", member.decide_routine_duty),
+    helper("created with one voter", "mark_created_once_majority_serves", created_with_one),
+    helper("a silent voter keeps its vote until it is terminated", "should_remove_voters", only_if_terminated),
+    helper("any voter may become a spare", "choose_voter_to_demote", any_voter_steps_back),
+    helper("a former single voter sets a pending configuration aside too early", "voter_may_have_committed", nothing),
+    helper("a joining server's disk is checked while data is copied to it", "server_runs_as_joiner", joiner_with_a_whole_disk),
+    helper("a new server does not wait for a second one", "should_stop_awaiting_second_joiner", always),
+    helper("a new server waits forever for a second one", "should_stop_awaiting_second_joiner", nothing),
+    helper("a backup is never ahead", "backup_is_newer_than_survivors", nothing),
+    helper("a backup of any generation is ahead", "backup_is_newer_than_survivors", ahead_of_any_generation),
+    word("a seed never gives up a damaged backup", "restore_was_abandoned", nothing),
     row_is("a survivor continues although a backup is newer", 19, lambda w: bool(w.ranked_survivor_data)),
-    helper("no trace of an older ensemble is found", "remains", lambda w: ""),
-    helper("no conflict is seen", "conflict", lambda w: ""),
-    helper("nothing is unknown without a quorum", "unknown", lambda w: ""),
-    helper("no fact is unknown while a quorum serves", "undecided", lambda w: ""),
-    helper("joining is never over", "joining_is_over", nothing),
+    helper("no trace of an older ensemble is found", "describe_former_cluster_traces", lambda w: ""),
+    helper("no conflict is seen", "describe_identity_conflict", lambda w: ""),
+    helper("nothing is unknown without a quorum", "describe_unknown_recovery_fact", lambda w: ""),
+    helper("no fact is unknown while a quorum serves", "describe_unknown_join_fact", lambda w: ""),
+    helper("joining is never over", "joining_report_is_obsolete", nothing),
     helper(
         "joining is over at once",
-        "joining_is_over",
+        "joining_report_is_obsolete",
         lambda w: w.own_report is not None and w.own_report.holds is ReportedState.JOINING,
     ),
-    helper("a promise is never over", "promise_is_over", nothing),
-    helper("a server keeps running although its data may not be used", "runs_in_vain", nothing),
-    helper("a terminating member leaves only if it was adopted", "place", lambda w: w.own_server_entry),
-    helper("a seed builds its disk from any data", "buildable", always),
-    helper("the launch hook is never completed", "launching", nothing),
-    helper("a canary is not compared", "still_compared", lambda w: None),
-    helper("a canary may be worse than the others", "shortcoming", lambda found: ""),
-    helper("terminated voters are always removed at once", "tolerance", lambda serving, voters: -voters),
-    helper("a server counts as hung by its age alone", "not_serving_for", lambda w: w.observation.server.age),
-    helper("no condition is timed", "conditions", lambda w: ()),
+    helper("a promise is never over", "should_withdraw_promise", nothing),
+    helper("a server keeps running although its data may not be used", "server_runs_on_unusable_data", nothing),
+    helper("a terminating member leaves only if it was adopted", "own_entry_even_if_unadopted", lambda w: w.own_server_entry),
+    helper("a seed builds its disk from any data", "can_build_seed_disk", always),
+    helper("the launch hook is never completed", "is_waiting_in_launch_hook", nothing),
+    helper("a canary is not compared", "wait_for_comparison", lambda w: None),
+    helper("a canary may be worse than the others", "describe_canary_defect", lambda found: ""),
+    helper("terminated voters are always removed at once", "failure_tolerance", lambda serving, voters: -voters),
+    helper("a server counts as hung by its age alone", "seconds_without_serving", lambda w: w.observation.server.age),
+    helper("no condition is timed", "conditions_to_time", lambda w: ()),
     row_is(
         "a node without data does not wait for the disks of living members",
         18,
@@ -484,7 +526,7 @@ HAND_MADE: tuple[Mutant, ...] = (
             and (w.observation.disk.data is not None or bool(majority_lost.instances_without_valid_report(w)))
         ),
     ),
-    helper("a leader leaves before another terminating voter", "before_leaving", lambda w: None),
+    helper("a leader leaves before another terminating voter", "demote_other_terminating_voter", lambda w: None),
     row_is("a lost majority is replaced without waiting", 18, lambda w: bool(majority_lost.instances_without_valid_report(w))),
     row_is(
         "a lost majority is replaced without all reports",
@@ -504,14 +546,14 @@ HAND_MADE: tuple[Mutant, ...] = (
     ),
     helper(
         "an unknown quorum is not waited for",
-        "stuck",
+        "is_stuck_without_quorum",
         lambda w, stuck=no_quorum.is_stuck_without_quorum: stuck(w) or isinstance(w.observation.quorum, Unknown),
     ),
     row_is(
         "an unknown quorum is waited for without end", 9, lambda w: w.observation.quorum is None and ROWS_BY_NUMBER[9].when(w)
     ),
-    helper("a leader that cannot commit is never restarted", "leads_in_vain", nothing),
-    helper("any leader without a quorum is restarted", "leads_in_vain", lambda w: w.is_serving),
+    helper("a leader that cannot commit is never restarted", "leader_cannot_commit_reconfiguration", nothing),
+    helper("any leader without a quorum is restarted", "leader_cannot_commit_reconfiguration", lambda w: w.is_serving),
     row_is(
         "row 9 for a moment without a word",
         9,
@@ -524,18 +566,24 @@ HAND_MADE: tuple[Mutant, ...] = (
             and (not w.observation.server.running or no_quorum.is_stuck_without_quorum(w))
         ),
     ),
-    helper("a member restarts while another one is down", "unsettled", lambda w: not server_health.group_is_stable(w)),
-    helper("a member restarts whatever its disk holds", "unfit", nothing),
-    helper("two members restart at once", "ahead", lambda w: w.is_leader and len(w.instances_due_for_restart) > 1),
+    helper(
+        "a member restarts while another one is down", "why_no_member_may_restart", lambda w: not server_health.group_is_stable(w)
+    ),
+    helper("a member restarts whatever its disk holds", "why_this_node_cannot_restart", nothing),
+    helper(
+        "two members restart at once",
+        "why_another_member_restarts_first",
+        lambda w: w.is_leader and len(w.instances_due_for_restart) > 1,
+    ),
     helper(
         "the leader restarts first",
-        "ahead",
+        "why_another_member_restarts_first",
         lambda w: w.record.restart.current in w.instances_due_for_restart - {w.observation.me.instance_id},
     ),
-    helper("a restart takes all steps of TLS at once", "next_level", lambda w: w.observation.desired_tls_stage),
+    helper("a restart takes all steps of TLS at once", "next_tls_stage", lambda w: w.observation.desired_tls_stage),
     word(
         "a member switches TLS alone",
-        "behind_in_tls",
+        "instances_due_for_tls_step",
         lambda w: {w.observation.me.instance_id} if w.needs_tls_stage_change else set(),
     ),
     row_is("row 13 does not count the instances", 13, nothing),

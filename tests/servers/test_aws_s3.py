@@ -367,4 +367,4 @@ def test_a_region_that_cannot_be_learned_is_unknown() -> None:
 
 def test_clients_are_shared_by_who_has_the_same_settings(bench: Bench) -> None:
     other: Any = S3Store(bench.node.settings)
-    assert other._s3 is bench.store._s3_client
+    assert other._s3_client is bench.store._s3_client

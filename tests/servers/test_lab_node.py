@@ -15,8 +15,8 @@ from tests.lab.machine import Init
 from tests.lab.machines import CHECKOUT
 
 STEPS = """
-from tests.lab.node import interrupt
-interrupt()
+from tests.lab.node import install_step_faults
+install_step_faults()
 from zkboot.steps import step
 with step("claim"):
     print("claimed", flush=True)
@@ -76,8 +76,8 @@ import os, sys, time
 os.environ.update(ZKBOOT_LAB_CLOCK_OFFSET="600", ZKBOOT_LAB_BOOT="boot-1")
 sys.argv = ["zkboot", "version"]
 from tests.lab import node
-from zkboot.host.clock import NodeClock
+from zkboot.host.clock import SystemClock
 node.main()
-print(round(NodeClock().now() - time.time()), NodeClock().boot_id())
+print(round(SystemClock().now() - time.time()), SystemClock().boot_id())
 """
     assert run(program, tmp_path).stdout.splitlines()[-1] == "600 boot-1"

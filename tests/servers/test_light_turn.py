@@ -148,8 +148,9 @@ class Node:
         """
         code = (
             "import sys\nfrom zkboot.aws import imds\nfrom zkboot.loop import quick_check\n"
-            "from zkboot.monitoring import figures\nimds.TIMEOUT = 60  # for a busy machine\n"
-            f"figures.JOURNAL = {journal!r}\nended = quick_check.ends_here(sys.argv[1:])\n"
+            "from zkboot.monitoring import metrics_collector\nimds.TIMEOUT_SECONDS = 60  # for a busy machine\n"
+            f"metrics_collector.JOURNAL_SOCKET_PATH = {journal!r}\n"
+            "ended = quick_check.is_timer_run_on_healthy_node(sys.argv[1:])\n"
             "print(ended, *{name.partition('.')[0] for name in sys.modules})"
         )
         command, env = [sys.executable, "-c", code, "recover", "--quiet"], os.environ | {"ZKBOOT_CONFIG": str(self.config)}

@@ -273,7 +273,7 @@ def test_what_zkboot_calls_damaged_no_server_starts_from(made: Made, tmp_path: P
             assert disk.state is DiskState.DAMAGED and disk.why.startswith(str(named)), change.__name__
             machine.start()
         for machine, change in zip(some, FATAL, strict=True):
-            wait_for(f"the server to give up: {change.__name__}", lambda m=machine: not m.server.process().running)
+            wait_for(f"the server to give up: {change.__name__}", lambda m=machine: not m.server.inspect_process().running)
 
 
 def test_transactions_missing_right_after_the_snapshot_are_damage_though_a_server_starts_without_them(

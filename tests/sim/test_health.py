@@ -211,8 +211,8 @@ def test_a_server_is_restarted_only_if_it_does_not_even_answer_late(
 ) -> None:
     process, slow = NodeLink.inspect_process, server(nodes[0])
 
-    def late(self: NodeLink, patient: bool = False) -> model.ServerProcess:
-        in_time = self.node.process() is not slow or (patient and answers)
+    def late(self: NodeLink, wait_longer: bool = False) -> model.ServerProcess:
+        in_time = self.node.process() is not slow or (wait_longer and answers)
         return process(self) if in_time else process(self)._replace(mode=model.Mode.NONE, unresponsive=True)
 
     monkeypatch.setattr(NodeLink, "inspect_process", late)

@@ -125,7 +125,7 @@ def test_a_record_written_over_another_begins_no_second_ensemble(directed: Direc
     own, put = sim.bucket.get(key), sim.bucket.put
     assert own is not None
 
-    def put_over(key: str, body: bytes, match: str | None = None) -> str:
+    def put_over(key: str, body: bytes, if_match: str | None = None) -> str:
         sim.bucket.put = put  # type: ignore[method-assign]
         sim.ledger.records.clear()
         found = sim.bucket.get(key)

@@ -168,9 +168,9 @@ def test_a_group_that_was_scaled_to_zero_comes_back_whatever_the_age(
     sim.fleet.orderly, sim.fleet.frozen = sim.shut_down, False
     sim.scale(0)
     directed.run(600)
-    limits = sim.settings.limits()._replace(auto_restore=60.0, any_age=any_age)
+    limits = sim.settings.build_policy_limits()._replace(auto_restore=60.0, lossless_restore_at_any_age=any_age)
     with monkeypatch.context() as patch:
-        patch.setattr(type(sim.settings), "limits", lambda self: limits)
+        patch.setattr(type(sim.settings), "build_policy_limits", lambda self: limits)
         sim.scale(3)
         directed.assert_recovers()
     assert ends_whole(directed) if any_age else sim.is_halt_justified()
@@ -183,8 +183,8 @@ def test_the_proof_counts_for_the_restore_that_answers_a_halt(
     sim, old = directed.sim, directed.grow(3)
     directed.back_up()
     directed.run(5)
-    limits = sim.settings.limits()._replace(auto_restore=0.0, any_age=False)
-    monkeypatch.setattr(type(sim.settings), "limits", lambda self: limits)
+    limits = sim.settings.build_policy_limits()._replace(auto_restore=0.0, lossless_restore_at_any_age=False)
+    monkeypatch.setattr(type(sim.settings), "build_policy_limits", lambda self: limits)
     sim.fleet.frozen = False
     shut_down(directed, *old)
     directed.wait(lambda: sim.living() and all("loses no write" in node.said for node in sim.living()), "the halt")

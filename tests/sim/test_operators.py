@@ -187,7 +187,7 @@ def test_a_command_tells_of_data_that_came_back_while_it_waited(directed: Direct
         old,
         "reseed",
         lambda: forced_recovery.start_new_generation(
-            old.world, sim.settings, lambda t: said.append(t.message), "reseed", live=False
+            old.world, sim.settings, lambda t: said.append(t.message), "reseed", replace_live=False
         ),
     )
     directed.wait(lambda: back.said.startswith("operator command"), "the other has stopped for the command")

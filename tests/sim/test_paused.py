@@ -78,6 +78,6 @@ def test_a_command_that_could_not_finish_stops_nobody(directed: Director) -> Non
     node, *_ = nodes = directed.grow(3)
     pause.begin_pause(node.world, "c", 3600)
     with pytest.raises(preconditions.CommandRefused, match=r"paused until .* Type `zkboot resume`, then this command again"):
-        forced_recovery.start_new_generation(node.world, node.settings, log_nothing, "reseed", live=True)
+        forced_recovery.start_new_generation(node.world, node.settings, log_nothing, "reseed", replace_live=True)
     directed.run(20)
     assert directed.record().intent is None and directed.serves(*nodes), "\n".join(directed.sim.story[-10:])

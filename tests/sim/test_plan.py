@@ -1,4 +1,4 @@
-"""`zkboot plan` says what the next turn does, and writes nothing. `planned.py` checks the rest in every turn."""
+"""`zkboot plan` says what the next turn does, and writes nothing. `plan_check.py` checks the rest in every turn."""
 
 from typing import Any
 

@@ -192,5 +192,5 @@ def test_whoever_leaves_within_minutes_makes_no_backup(waits: float | str | None
             raise UnknownFact(waits)
         return None if waits is None else HookWaitPeriod(BEGAN - waits, BEGAN + DAY)
 
-    world: Any = SimpleNamespace(group=SimpleNamespace(wait=wait))
+    world: Any = SimpleNamespace(group=SimpleNamespace(get_hook_wait_period=wait))
     assert due_checks.is_termination_stalled(world, Settings("orders", Aws(bucket="b")), BEGAN) is kept

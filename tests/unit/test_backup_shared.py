@@ -86,9 +86,11 @@ def settings(tmp_path: Path) -> Settings:
 
 def choose(settings: Settings, held: Sequence[tuple[str, str]], own: str | None, *asked: Any, moved: str = "") -> RestorePlan:
     """Choose a backup. `own` is the cluster id in the region's parameter. There is no record."""
-    store = SimpleNamespace(get=lambda key: None, secret=lambda name: own)
+    store = SimpleNamespace(get=lambda key: None, get_secret=lambda name: own)
     shelf: Any = Shelf(held)
-    world: Any = SimpleNamespace(store=store, backups=SimpleNamespace(moved=lambda cluster_id: moved, copy_ahead=lambda *_: None))
+    world: Any = SimpleNamespace(
+        store=store, backups=SimpleNamespace(describe_move=lambda cluster_id: moved, find_newer_in_copy_bucket=lambda *_: None)
+    )
     return planning.plan_restore(
         world,
         BackupRepository.from_settings(shelf, settings),
@@ -142,9 +144,9 @@ def test_the_age_of_the_copies_is_that_of_ones_own(settings: Settings) -> None:
     first: Any = Shelf(BOTH[:2])
     second: Any = Shelf([BOTH[0], BOTH[2]])
     leaving: Any = SimpleNamespace(  # this node only reads
-        metadata=SimpleNamespace(terminating=lambda: True),
-        group=SimpleNamespace(wait=lambda hook: None),
-        backups=SimpleNamespace(moved=lambda cluster_id: ""),
+        metadata=SimpleNamespace(is_terminating=lambda: True),
+        group=SimpleNamespace(get_hook_wait_period=lambda hook: None),
+        backups=SimpleNamespace(describe_move=lambda cluster_id: ""),
     )
     said: list[str] = []
     tasks.run_scheduled_backup(leaving, BackupBuckets.from_settings(settings, first, second), settings, said.append)
@@ -156,7 +158,7 @@ def test_while_nothing_is_written_the_copy_is_as_young_as_its_backup(settings: S
     """Each day the backup is marked as current in the first bucket, and nothing is copied."""
     first, second = Shelf([(OLD, "eu")]), Shelf([(OLD, "eu")])
     first.objects[f"{PREFIX}{OLD}{CURRENT_SUFFIX}"] = b""
-    world: Any = SimpleNamespace(metadata=SimpleNamespace(terminating=lambda: False))
+    world: Any = SimpleNamespace(metadata=SimpleNamespace(is_terminating=lambda: False))
     tasks.run_scheduled_backup(world, BackupBuckets.from_settings(settings, first, second), settings, lambda text: None)
     known = age_file.read_newest_backup(settings.node.state_dir)
     assert known and known.as_of == NOW, "else the alarm for old backups rings"
@@ -174,7 +176,7 @@ def test_a_drill_of_an_import_does_not_stand_for_ones_own(settings: Settings) ->
     def me() -> None:
         raise UnknownFact("it is due, and this node looks whose turn it is")
 
-    world: Any = SimpleNamespace(metadata=SimpleNamespace(me=me))
+    world: Any = SimpleNamespace(metadata=SimpleNamespace(get_instance_identity=me))
     with pytest.raises(UnknownFact, match="it is due"):
         tasks.run_scheduled_drill(world, BackupRepository.from_settings(store, daily), daily, lambda text: None)
 

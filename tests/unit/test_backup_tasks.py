@@ -17,7 +17,7 @@ from tests.unit.stand_ins import ControlStore, TimedBucket
 from zkboot.backup import age_file
 from zkboot.backup.manifest import TARBALL_SUFFIX, VERIFIED_SUFFIX
 from zkboot.errors import DamagedData, UnknownFact
-from zkboot.loop import fact_gathering
+from zkboot.loop import quorum_discovery
 from zkboot.model import ClusterIdentity, ClusterScope, LocalNode, Mode, ProbeResult, QuarantineEntry, Quorum
 from zkboot.settings.keys import Aws, Backup, Node, Settings
 from zkboot.stream.buckets import BackupBuckets
@@ -47,12 +47,16 @@ class Member:
         me = LocalNode("i-1", "10.0.0.1", "a", ClusterScope("1", "eu-west-1", "vpc", "group"))
         self.world: Any = SimpleNamespace(
             store=self.control,
-            metadata=SimpleNamespace(me=lambda: me, terminating=lambda: False),
+            metadata=SimpleNamespace(get_instance_identity=lambda: me, is_terminating=lambda: False),
             server=SimpleNamespace(
-                ask=lambda addresses: {}, process=lambda: self, stop=self.stop, start=self.start, pulse=self.pulses.get
+                query_stats=lambda addresses: {},
+                inspect_process=lambda: self,
+                stop=self.stop,
+                start=self.start,
+                probe_health=self.pulses.get,
             ),
             clock=SimpleNamespace(monotonic=lambda: self.waited, sleep=self.sleep),
-            backups=SimpleNamespace(moved=lambda cluster_id: ""),
+            backups=SimpleNamespace(describe_move=lambda cluster_id: ""),
         )
         write_snapshot(self.folder, E1)
         write_epochs(self.folder, 1, 1)
@@ -99,7 +103,7 @@ class Member:
 @pytest.fixture
 def member(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Member:
     made = Member(tmp_path)
-    monkeypatch.setattr(fact_gathering, "find_quorum", lambda *_: (made.quorum, None))
+    monkeypatch.setattr(quorum_discovery, "find_quorum", lambda *_: (made.quorum, None))
     monkeypatch.setattr(os, "fsync", lambda _: None)
     return made
 
@@ -248,7 +252,7 @@ def test_pruning_tells_whether_there_was_anything_to_delete(member: Member) -> N
         member.write()
         member.run(tasks.run_manual_backup)
     member.configure(keep_count=1, keep_days=0)
-    held: Any = SimpleNamespace(confirm=lambda: None)
+    held: Any = SimpleNamespace(renew=lambda: None)
     deleted = [prune.prune_and_merge(member.world, member.buckets.primary, member.settings, held, print) for _ in range(2)]
     assert deleted == [True, False] and len(member.buckets.primary.list_backups().entries) == 1
 

@@ -18,7 +18,7 @@ import pytest
 from tests.lab import processes
 from zkboot import __version__
 from zkboot.__main__ import main
-from zkboot.cli import boot_result, parser, restore_command
+from zkboot.cli import boot_result, history_commands, parser
 from zkboot.errors import Halted, UnknownFact, UsageError, ZkbootError
 from zkboot.host.clock import SystemClock
 from zkboot.legacy import commands as compat
@@ -86,7 +86,7 @@ def test_a_member_is_named_by_no_shortened_address_and_without_a_port() -> None:
 def test_a_moment_that_is_none_is_refused_before_the_bucket_is_read(
     typed: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr(restore_command, "_past", lambda options: pytest.fail("the bucket is read"))
+    monkeypatch.setattr(history_commands, "open_cluster_backups", lambda options: pytest.fail("the bucket is read"))
     assert main(["show", "/a", "--at", typed]) == 2
     assert f"{typed!r} is no time and no transaction" in capsys.readouterr().err
 
@@ -207,15 +207,15 @@ def test_what_others_have_stopped_for_goes_on_when_its_reader_has_gone() -> None
     begun = """
 import sys
 from zkboot.cli import parser
-from zkboot.loop import say
-speak = say.Say(sys.stdout, say.as_text)
+from zkboot.loop import cycle_log
+speak = cycle_log.DeduplicatingLogger(sys.stdout, cycle_log.format_text_line)
 def work():
     for sentence in ("one", "two", "three"):
         speak(sentence)
         sys.stdin.readline()
     sys.stderr.write("done")
     return 0
-raise SystemExit(parser.guarded(work, ["reseed"]))
+raise SystemExit(parser.run_with_error_handling(work, ["reseed"]))
 """
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
     with subprocess.Popen([sys.executable, "-c", begun], text=True, **pipes) as process:
@@ -358,9 +358,9 @@ def test_recovery_gives_way_to_what_a_person_has_typed(tmp_path: Path, monkeypat
 def test_the_lock_dies_with_its_holder_and_is_not_inherited(tmp_path: Path) -> None:
     holder = f"""
 import subprocess, time
-from zkboot.host.clock import NodeClock
-from zkboot.loop.lock import node_lock
-with node_lock({str(tmp_path)!r}, 0, print, NodeClock()):
+from zkboot.host.clock import SystemClock
+from zkboot.loop.lock import hold_node_lock
+with hold_node_lock({str(tmp_path)!r}, 0, print, SystemClock()):
     print(subprocess.Popen(["sleep", "60"], close_fds=False, stdout=subprocess.DEVNULL).pid, flush=True)
     time.sleep(60)
 """
@@ -529,7 +529,7 @@ def test_the_question_is_seen_although_the_output_goes_into_a_file(tmp_path: Pat
 
 
 def test_the_question_comes_after_what_it_is_about() -> None:
-    program = "from zkboot.cli import shared; print('to delete: /a'); shared.ask('Go on? ')"
+    program = "from zkboot.cli import command_support; print('to delete: /a'); command_support.prompt_operator('Go on? ')"
     typed = subprocess.run(
         [sys.executable, "-c", program],
         env=os.environ | {"PYTHONUNBUFFERED": ""},

@@ -116,7 +116,7 @@ def test_a_restore_whose_backup_is_gone_by_the_time_all_have_stopped_is_withdraw
     monkeypatch.setattr(forced_recovery, "wait_for_members_to_stop", lambda *_: CYCLE_RESULT._replace(observation=stopped))
     monkeypatch.setattr(forced_recovery, "observe_cluster", lambda *_: ObservedState(stopped, "etag"))
     monkeypatch.setattr("zkboot.record.store.replace_record", lambda store, cluster, new, etag: written.append(new))
-    disk, backups = SimpleNamespace(load=dict), SimpleNamespace(backup=gone)
+    disk, backups = SimpleNamespace(load_node_state=dict), SimpleNamespace(describe_backup=gone)
     world, settings = SimpleNamespace(clock=SystemClock(), store=None, disk=disk, backups=backups), Settings("demo", Aws("b"))
     with pytest.raises(
         CommandRefused, match=r"is gone: `restore` from i-1 is canceled; the members start again with their own data"
@@ -135,22 +135,27 @@ STOPPED = "stay stopped: run it again, or cancel it with `zkboot reseed --abort`
 
 
 @pytest.mark.parametrize(
-    ("at", "left"), [("observe", "nothing was done"), ("carry_out", STOPPED), ("bootstrap", "the next turn goes on from here")]
+    ("at", "left"),
+    [
+        ("observe_cluster", "nothing was done"),
+        ("stop_members_and_become_seed", STOPPED),
+        ("bootstrap_node", "the next turn goes on from here"),
+    ],
 )
 def test_a_signal_says_what_it_leaves_behind_at_that_moment(at: str, left: str, monkeypatch: pytest.MonkeyPatch) -> None:
     def end(*_: object) -> None:
         raise EndedBySignal(2)
 
     steps = {
-        "expect_no_pause": None,
-        "observe": ObservedState(ALONE, ""),
-        "intend": ALONE.record,
-        "carry_out": None,
-        "bootstrap": 0,
+        "require_not_paused": None,
+        "observe_cluster": ObservedState(ALONE, ""),
+        "write_intent": ALONE.record,
+        "stop_members_and_become_seed": None,
+        "bootstrap_node": 0,
     }
     for name, result in steps.items():
         monkeypatch.setattr(forced_recovery, name, end if name == at else lambda *_, result=result: result)
-    world: Any = SimpleNamespace(disk=SimpleNamespace(load=dict), clock=SystemClock())
+    world: Any = SimpleNamespace(disk=SimpleNamespace(load_node_state=dict), clock=SystemClock())
     with pytest.raises(EndedBySignal) as ended:
         forced_recovery.start_new_generation(world, Settings("demo", Aws("b")), lambda turn: None, "reseed", False)
     assert ended.value.remaining_work.endswith(left)
@@ -186,7 +191,7 @@ def test_what_has_begun_meanwhile_is_not_canceled(monkeypatch: pytest.MonkeyPatc
 
     monkeypatch.setattr(forced_recovery, "observe_cluster", lambda *_: ObservedState(ALONE._replace(record=next(looks)), ""))
     monkeypatch.setattr("zkboot.record.store.replace_record", late)
-    world: Any = SimpleNamespace(disk=SimpleNamespace(load=dict), clock=SystemClock(), store=None)
+    world: Any = SimpleNamespace(disk=SimpleNamespace(load_node_state=dict), clock=SystemClock(), store=None)
     with pytest.raises(CommandRefused, match="i-1 has already begun generation 3: nothing was canceled"):
         forced_recovery.abort_intent(world, Settings("demo", Aws("b")))
 

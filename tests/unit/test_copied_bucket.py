@@ -51,8 +51,9 @@ def test_the_stream_stays_as_old_as_it_is(monkeypatch: pytest.MonkeyPatch) -> No
     for bucket in (cluster.bucket, synced(cluster.bucket)):
         backups = make_node_backups(bucket, SETTINGS)
         stream = stream_continuity.read_stream_extent(make_repository(bucket), ClusterIdentity("c", 1), last - 1)
-        for state in (backups.find_newest_restorable("c"), backups.find_restorable_ending_at("c", last), stream):
-            assert state and state.age == pytest.approx(WEEK, rel=0.01)
+        for backup in (backups.find_newest_restorable("c"), backups.find_restorable_ending_at("c", last)):
+            assert backup and backup.age == pytest.approx(WEEK, rel=0.01)
+        assert stream and stream.age_seconds == pytest.approx(WEEK, rel=0.01)
 
 
 def test_marks_keep_their_times_and_their_order(monkeypatch: pytest.MonkeyPatch) -> None:

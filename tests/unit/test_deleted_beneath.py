@@ -36,7 +36,7 @@ def test_what_was_deleted(disk: Disk, served: int, deleted: str) -> None:
 
 def test_only_what_two_turns_find_far_enough_apart_is_damage() -> None:
     now = 0.0
-    notes = NodeState(World(*[SimpleNamespace(load=dict, boot_id=lambda: "b1", monotonic=lambda: now)] * 7))
+    notes = NodeState(World(*[SimpleNamespace(load_node_state=dict, boot_id=lambda: "b1", monotonic=lambda: now)] * 7))
     server = ServerStats(Mode.FOLLOWER, SNAPSHOT + 1)
 
     def state(server: ServerStats | None, disk: Disk = UNLOGGED) -> DiskState:

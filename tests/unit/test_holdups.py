@@ -54,8 +54,8 @@ CASES = {
     "blocked before the wait": (refreshing(BLOCKED | {"Time": 890}), "degraded", "i-2 cannot join: the cause", False),
     "a crash loop": (refreshing(CRASHES, age=50), "degraded", "i-2 cannot join: its server ends", True),
     "a crash loop that is over": (refreshing(CRASHES, WAITS), "healthy", "i-2: server 2 does not follow", False),
-    "silent for a while": (refreshing(age=100, console="its console"), "healthy", "of it are known; its console", False),
-    "silent for too long": (refreshing(console="its console"), "degraded", "of it are known; its console", False),
+    "silent for a while": (refreshing(age=100, console_summary="its console"), "healthy", "of it are known; its console", False),
+    "silent for too long": (refreshing(console_summary="its console"), "degraded", "of it are known; its console", False),
 }
 
 
@@ -109,14 +109,14 @@ def not_following(seconds: float, **changes: Any) -> Observation:
 
 def causes(probes: JoinDiagnostics, *turns: Observation) -> list[str]:
     clock = SimpleNamespace(boot_id=str, monotonic=float)
-    world: Any = SimpleNamespace(diagnostics=probes, clock=clock, disk=SimpleNamespace(load=dict))
+    world: Any = SimpleNamespace(diagnostics=probes, clock=clock, disk=SimpleNamespace(load_node_state=dict))
     notes = NodeState(world)
     return [find_blocker(world, notes, seen, Decision(5, Action.WAIT, "")).cause for seen in turns]
 
 
 def test_a_start_a_restart_and_a_long_copy_are_not_probed_or_blamed() -> None:
     ports = Ports(TimeoutError())
-    turns = not_following(5), not_following(5, restarts=1), not_following(900, vitals=ServerHealth(seconds_since_progress=1))
+    turns = not_following(5), not_following(5, restarts=1), not_following(900, health=ServerHealth(seconds_since_progress=1))
     assert causes(ports, *turns) == ["", "", ""] and ports.probed == []
 
 
@@ -138,9 +138,13 @@ def test_the_last_messages_of_a_server_have_no_routine_no_times_and_no_secrets()
 def test_settings_that_do_not_fit_the_node_reach_the_metrics(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The first turn ends before it has noted the instance's id, which the metrics need."""
     settings, sent = Settings("demo", Aws("bucket", log_group="logs"), node=Node(state_dir=str(tmp_path))), []
-    disk = SimpleNamespace(load=dict, save=lambda state: node_state_file.write_node_state(settings.node, state))
+    disk = SimpleNamespace(
+        load_node_state=dict, save_node_state=lambda state: node_state_file.write_node_state(settings.node, state)
+    )
     world = SimpleNamespace(
-        disk=disk, clock=SimpleNamespace(boot_id=str), metadata=SimpleNamespace(me=lambda: SERVING_OBSERVATION.me)
+        disk=disk,
+        clock=SimpleNamespace(boot_id=str),
+        metadata=SimpleNamespace(get_instance_identity=lambda: SERVING_OBSERVATION.me),
     )
     monkeypatch.setattr(command_support, "load_command_settings", lambda options: settings)
     monkeypatch.setattr(command_support, "build_world", lambda settings: world)

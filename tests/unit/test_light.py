@@ -102,7 +102,7 @@ def test_anything_else_leads_to_the_full_turn(facts: quick_check.QuickCheckFacts
 
 def test_a_full_turn_leaves_what_a_light_one_asks_for() -> None:
     seen = SERVING_OBSERVATION._replace(server=ServerProcess(True, 100.0, Mode.LEADER))
-    notes = NodeState(World(*[SimpleNamespace(load=dict, boot_id=lambda: "b1", monotonic=lambda: 1000.0)] * 7))
+    notes = NodeState(World(*[SimpleNamespace(load_node_state=dict, boot_id=lambda: "b1", monotonic=lambda: 1000.0)] * 7))
     enable_quick_checks(notes, ClusterView(seen))
     enable_quick_checks(notes, ClusterView(seen))
     left = LEADER._replace(
@@ -116,7 +116,7 @@ def test_a_full_turn_leaves_what_a_light_one_asks_for() -> None:
 
 def test_a_version_counts_once_a_turn_that_read_the_record_after_it_was_met_found_nothing_to_do() -> None:
     """The first turn may have read the record before an operator's command was written, and the configuration after it."""
-    notes = NodeState(World(*[SimpleNamespace(load=dict, boot_id=lambda: "b1", monotonic=lambda: 1000.0)] * 7))
+    notes = NodeState(World(*[SimpleNamespace(load_node_state=dict, boot_id=lambda: "b1", monotonic=lambda: 1000.0)] * 7))
     facts = FOLLOWER._replace(configuration=CONFIGURATION)
     before = SERVING_OBSERVATION.quorum._replace(configuration=CONFIGURATION._replace(version=CONFIGURATION.version - 1))
     for quorum, why in (

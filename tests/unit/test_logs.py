@@ -236,7 +236,7 @@ class Group:
         self.coming, self.there = list(events), list[StoredLogEvent]()
         self.looks: list[int] = []
 
-    def read(self, since: int, until: int | None, prefix: str) -> Iterator[StoredLogEvent]:
+    def read_events(self, since: int, until: int | None, prefix: str) -> Iterator[StoredLogEvent]:
         self.looks.append(since)
         yield from sorted((event for event in self.there if event.timestamp_ms >= since), key=lambda event: event.timestamp_ms)
 
@@ -275,14 +275,14 @@ def test_a_request_that_fails_does_not_end_what_is_followed(
 ) -> None:
     events = [StoredLogEvent(str(number), "i-2/zookeeper", NOW + number, "") for number in range(4)]
     group = Group(*events)
-    read = group.read
+    read = group.read_events
 
     def sometimes(since: int, until: int | None, prefix: str) -> Iterator[StoredLogEvent]:
         if len(group.there) in (2, 3):
             raise UnknownFact("no answer")
         return read(since, until, prefix)
 
-    group.read = sometimes  # type: ignore[method-assign]
+    group.read_events = sometimes  # type: ignore[method-assign]
     assert followed(group, monkeypatch) == ["0", "1", "2", "3"]
     assert capsys.readouterr().err == "zkboot: no answer\n", "once"
 

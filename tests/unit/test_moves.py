@@ -132,7 +132,7 @@ class Site:
         )
         self.backups = make_node_backups(self.first, self.settings, copies)
         self.buckets = BackupBuckets.from_settings(self.settings, self.first, copies)
-        store = SimpleNamespace(get=lambda key: None, secret=lambda name: None)
+        store = SimpleNamespace(get=lambda key: None, get_secret=lambda name: None)
         self.world: Any = SimpleNamespace(store=store, backups=self.backups)
         self.record: Any = SimpleNamespace(cluster_id=own, generation=3, source="", origin=None, created=())
 
@@ -273,7 +273,9 @@ def test_newer_backups_of_the_source_make_no_cluster_a_rehearsal(copies: MemoryB
 
 def action_context(site: Site, said: list[str]) -> Any:
     site.record.state = GenerationState.RESTORING
-    return SimpleNamespace(record=site.record, world=site.world, seen=SimpleNamespace(date=START_TIME + 3600), tell=said.append)
+    return SimpleNamespace(
+        record=site.record, world=site.world, observation=SimpleNamespace(date=START_TIME + 3600), log=said.append
+    )
 
 
 def test_a_generation_is_created_although_the_source_has_gone_away(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

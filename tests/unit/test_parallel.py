@@ -42,7 +42,7 @@ def read(number):
     raise KeyboardInterrupt
 
 try:
-    parallel.read(read, range(9), 8)
+    parallel.map_in_threads(read, range(9), 8)
 except KeyboardInterrupt:
     print("interrupted")
 """

@@ -11,7 +11,11 @@ from zkboot.zookeeper.file_formats.transactions import Acl
 from zkboot.zookeeper.file_formats.znode_tree import Stat, Znode
 
 AT: Any = SimpleNamespace(
-    last=0x500000031, instant=1_795_492_802.12, gap="", age=4.0, manifest=SimpleNamespace(name="20261124T031502Z")
+    last_zxid=0x500000031,
+    last_timestamp=1_795_492_802.12,
+    gap_reason="",
+    age_seconds=4.0,
+    manifest=SimpleNamespace(name="20261124T031502Z"),
 )
 STAT = Stat(1, 2, 1_795_492_000_000, 1_795_492_001_000, 3, 0, 0, 0, 1)
 CLEAR = "\x1b[2J"

@@ -63,7 +63,7 @@ reports = st.builds(
     etag=st.just(""),
     modified=st.just(0.0),
     tls=st.integers(0, 3),
-    tls_wish=st.none() | st.integers(0, 3),
+    desired_tls_stage=st.none() | st.integers(0, 3),
 )
 records = st.builds(
     ClusterRecord,

@@ -74,7 +74,9 @@ def test_a_long_action_goes_on_although_auto_scaling_answers_late(
             raise UnknownFact("no answer")
 
     monkeypatch.setattr(systemd, "extend_start_timeout", lambda seconds: asked.append(now))
-    world: Any = SimpleNamespace(clock=SimpleNamespace(monotonic=lambda: now), group=SimpleNamespace(heartbeat=heartbeat))
+    world: Any = SimpleNamespace(
+        clock=SimpleNamespace(monotonic=lambda: now), group=SimpleNamespace(send_hook_heartbeat=heartbeat)
+    )
     keep = make_keep_alive(world, "zkboot-launch")
     for _ in range(1000):
         now += 1
@@ -102,7 +104,7 @@ class Answers:
 def test_a_started_server_ends_the_pause_when_it_serves() -> None:
     address = SERVING_OBSERVATION.me.address
     answers = Answers({address: None}, {address: ServerStats(Mode.NONE, 0)}, {address: ServerStats(Mode.LEADER, 0x100000000)})
-    world: Any = SimpleNamespace(clock=answers, server=SimpleNamespace(ask=answers))  # nothing else is asked
+    world: Any = SimpleNamespace(clock=answers, server=SimpleNamespace(query_stats=answers))  # nothing else is asked
     backoff.sleep_between_cycles(world, SETTINGS, CycleResult(SERVING_OBSERVATION, Decision(15, Action.BUILD_SEED, ""), ""), 1)
     assert answers.pauses == 2
 
@@ -110,7 +112,7 @@ def test_a_started_server_ends_the_pause_when_it_serves() -> None:
 def pauses(latest: CycleResult, *answers: ServerStats | None) -> int:
     """Return after how many pauses the next turn begins, if this node's own server gives these answers."""
     told = Answers(*({SERVING_OBSERVATION.me.address: answer} for answer in answers))
-    world: Any = SimpleNamespace(clock=told, server=SimpleNamespace(ask=told))
+    world: Any = SimpleNamespace(clock=told, server=SimpleNamespace(query_stats=told))
     backoff.sleep_between_cycles(world, SETTINGS, latest, 1)
     return told.pauses
 
@@ -127,7 +129,7 @@ def test_a_node_that_decides_the_same_after_each_change_slows_down() -> None:
     rests: list[float] = []
     address, clock = SERVING_OBSERVATION.me.address, SimpleNamespace(monotonic=float, sleep=rests.append)
     world: Any = SimpleNamespace(
-        clock=clock, server=SimpleNamespace(ask=lambda asked: {address: ServerStats(Mode.LEADER, 0x100000001)})
+        clock=clock, server=SimpleNamespace(query_stats=lambda asked: {address: ServerStats(Mode.LEADER, 0x100000001)})
     )
     for times in (3, 4, 1000):
         backoff.sleep_between_cycles(

@@ -62,7 +62,9 @@ class Site:
         self.stream(BACKED_UP, *STREAMED)
         me = SimpleNamespace(instance_id="i-1")
         self.world: Any = SimpleNamespace(
-            store=ControlStore(), metadata=SimpleNamespace(me=lambda: me), backups=SimpleNamespace(moved=lambda cluster_id: "")
+            store=ControlStore(),
+            metadata=SimpleNamespace(get_instance_identity=lambda: me),
+            backups=SimpleNamespace(describe_move=lambda cluster_id: ""),
         )
 
     def stream(self, after: int, *logged: jute.Transaction, ending: str = "") -> None:
@@ -142,7 +144,7 @@ def test_a_confirmed_planned_move_goes_to_the_end_that_the_last_reports_prove(si
         site.repository,
         Report("i-1", "10.0.0.1", ReportedState.STOPPED, IDENTITY, 1, 1, data, (), ids=data.server_ids, is_shutdown_report=True),
     )
-    chosen = site.choose(end=RestorePoint(zxid=end + 1), planned=True)
+    chosen = site.choose(confirmed_end=RestorePoint(zxid=end + 1), planned_move=True)
     assert (chosen.last_zxid, chosen.lossless) == (end, True)
 
 

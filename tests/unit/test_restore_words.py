@@ -9,7 +9,7 @@ from zkboot.stream.point_in_time import describe_upload_lag
 def test_the_last_line_tells_of_a_gap_because_confirm_skips_the_question() -> None:
     chosen = RestorePlan(
         "",
-        Mock(last=1, bytes=1),
+        Mock(last_zxid=1, uncompressed_bytes=1),
         5,
         None,
         describe_upload_lag(5),

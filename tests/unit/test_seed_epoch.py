@@ -31,10 +31,10 @@ def next_record(own: SimpleNamespace, reported: SimpleNamespace, date: float = 1
     """Return the record of a seed that sees these two disks, and that Auto Scaling has not answered."""
     context: Any = SimpleNamespace(
         record=RECORD,
-        me=SimpleNamespace(instance_id="i-1"),
-        seen=SimpleNamespace(disk=own, date=date),
+        this_instance=SimpleNamespace(instance_id="i-1"),
+        observation=SimpleNamespace(disk=own, date=date),
         view=SimpleNamespace(reports={"i-2": reported}, group=None),
-        decision=SimpleNamespace(whole=False),
+        decision=SimpleNamespace(lossless=False),
     )
     return seeding.build_next_generation_record(context, GenerationState.RESTORING, "")
 

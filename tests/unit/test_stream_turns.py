@@ -33,7 +33,7 @@ def test_after_a_long_turn_the_next_one_is_not_later(tmp_path: Path, monkeypatch
     monkeypatch.setattr(
         log_shipping, "query_voter_status", lambda settings: log_shipping.VoterStatus(ClusterIdentity("c", 1), 1, 1, 0, 3)
     )
-    monkeypatch.setattr(log_shipping, "LogShipper", lambda *_: SimpleNamespace(ship=send))
+    monkeypatch.setattr(log_shipping, "LogShipper", lambda *_: SimpleNamespace(ship_committed=send))
     stop: Any = SimpleNamespace(wait=wait)
     bucket: Any = None
     log_shipping.ship_until_stopped(
@@ -58,7 +58,7 @@ def test_a_second_bucket_that_hangs_does_not_delay_the_first(tmp_path: Path, mon
     monkeypatch.setattr(
         log_shipping, "query_voter_status", lambda settings: log_shipping.VoterStatus(ClusterIdentity("c", 1), 1, 7, 0, 3)
     )
-    monkeypatch.setattr(log_shipping, "LogShipper", lambda bucket, *_: SimpleNamespace(ship=bucket))
+    monkeypatch.setattr(log_shipping, "LogShipper", lambda bucket, *_: SimpleNamespace(ship_committed=bucket))
     buckets: Any = [to_first, lambda served: answers.wait()]
     run_dir = f"{tmp_path}/run"
     with ThreadPoolExecutor() as threads:
@@ -81,7 +81,7 @@ def test_the_leader_alone_sends_every_three_seconds(voters: int) -> None:
 
 
 @pytest.mark.parametrize(
-    ("change", "seconds"), [({"zxid": 2}, 9), ({"identity": ClusterIdentity("c", 2)}, 1), ({"leads": True}, 1)]
+    ("change", "seconds"), [({"zxid": 2}, 9), ({"identity": ClusterIdentity("c", 2)}, 1), ({"is_leader": True}, 1)]
 )
 def test_a_new_leader_or_generation_does_not_wait_for_its_turn(
     monkeypatch: pytest.MonkeyPatch, change: dict[str, Any], seconds: int

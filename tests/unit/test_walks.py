@@ -54,28 +54,28 @@ def decay(path, monkeypatch):
 
 
 def test_it_is_walked_once_also_by_several_processes_and_after_a_move(tmp_path, snapshot, reader, walked):
-    first = reader().read()
-    assert (first.zxid, first.snapshot.nodes) == (E1 + 4, LARGE_TREE_ZNODES)
-    assert reader().read() == reader(lambda: True).read() == first
+    first = reader().read_contents()
+    assert (first.zxid, first.snapshot.znode_count) == (E1 + 4, LARGE_TREE_ZNODES)
+    assert reader().read_contents() == reader(lambda: True).read_contents() == first
     (tmp_path / "data").rename(tmp_path / "archived")
-    assert reader(folder="archived").read() == first
+    assert reader(folder="archived").read_contents() == first
     assert len(walked) == 1
 
 
 def test_a_write_is_noticed_beside_a_running_server(snapshot, reader):
-    reader().read()
+    reader().read_contents()
     overwrite(snapshot)
-    assert "seal is missing or wrong" in reader(lambda: True).read().damage
+    assert "seal is missing or wrong" in reader(lambda: True).read_contents().damage
 
 
 def test_decay_is_noticed_as_soon_as_the_server_has_stopped(snapshot, reader, monkeypatch):
-    reader().read()
+    reader().read_contents()
     decay(snapshot, monkeypatch)
     running = [True]
     turns = reader(lambda: bool(running))
-    assert not turns.read().damage, "a new leader's disk is left to the server"
+    assert not turns.read_contents().damage, "a new leader's disk is left to the server"
     running.clear()
-    assert "seal is missing or wrong" in turns.read().damage
+    assert "seal is missing or wrong" in turns.read_contents().damage
 
 
 def test_decay_is_noticed_within_an_hour_while_the_server_runs(tmp_path, snapshot, reader, walked, monkeypatch):
@@ -85,37 +85,37 @@ def test_decay_is_noticed_within_an_hour_while_the_server_runs(tmp_path, snapsho
     quick_check()
     decay(snapshot, monkeypatch)
     quick_check()
-    assert len(walked) == 1 and not reader(lambda: True).read().damage
+    assert len(walked) == 1 and not reader(lambda: True).read_contents().damage
     later = snapshot_verifier.time.monotonic() + snapshot_verifier.RECHECK_INTERVAL_SECONDS
     monkeypatch.setattr(snapshot_verifier.time, "monotonic", lambda: later)
     quick_check()
-    assert "seal is missing or wrong" in reader(lambda: True).read().damage
+    assert "seal is missing or wrong" in reader(lambda: True).read_contents().damage
 
 
 @pytest.mark.parametrize("seconds", [snapshot_verifier.MAX_TRUSTED_AGE_SECONDS, -60], ids=["expired", "from before a boot"])
 def test_a_note_that_the_quick_check_has_not_renewed_is_not_trusted(snapshot, reader, monkeypatch, seconds):
-    reader().read()
+    reader().read_contents()
     decay(snapshot, monkeypatch)
     now = snapshot_verifier.time.monotonic() + seconds
     monkeypatch.setattr(snapshot_verifier.time, "monotonic", lambda: now)
-    assert "seal is missing or wrong" in reader(lambda: True).read().damage
+    assert "seal is missing or wrong" in reader(lambda: True).read_contents().damage
 
 
 def test_a_lower_limit_is_noticed(snapshot, reader):
-    reader().read()
+    reader().read_contents()
     with pytest.raises(UnknownFact, match="jute_maxbuffer"):
-        reader(lambda: True, largest=1000).read()
+        reader(lambda: True, largest=1000).read_contents()
 
 
 @pytest.mark.parametrize("notes", ["", "{", "[]", '{"a": 1}', '{"a": [0, [1]]}'])
 def test_notes_that_cannot_be_read_cost_a_walk(tmp_path, snapshot, reader, walked, notes):
-    first = reader().read()
+    first = reader().read_contents()
     (tmp_path / "run" / snapshot_verifier.CACHE_FILE).write_text(notes)
-    assert (reader(lambda: True).read(), len(walked)) == (first, 2)
+    assert (reader(lambda: True).read_contents(), len(walked)) == (first, 2)
 
 
 def test_a_last_report_reads_no_large_snapshot_and_never_reaches_too_short(snapshot, reader, walked):
-    assert (reader(kind=snapshot_verifier.SealOnlyVerifier).read().zxid, walked) == (E1 + 4, [])
+    assert (reader(kind=snapshot_verifier.SealOnlyVerifier).read_contents().zxid, walked) == (E1 + 4, [])
     overwrite(write_snapshot(snapshot.parent, E1 + 9, content=large_tree()))
-    assert reader(kind=snapshot_verifier.SealOnlyVerifier).read().zxid == E1 + 9
-    assert reader().read().damage, "a last report leaves no note"
+    assert reader(kind=snapshot_verifier.SealOnlyVerifier).read_contents().zxid == E1 + 9
+    assert reader().read_contents().damage, "a last report leaves no note"

@@ -23,7 +23,7 @@ def look():
     if number == 1:
         raise UnknownFact("AWS does not answer")
     return f"look {number}"
-watch.repeat(look, 0.01, as_json="--json" in sys.argv)
+watch.redraw_forever(look, 0.01, as_json="--json" in sys.argv)
 """
 
 

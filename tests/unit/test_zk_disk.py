@@ -451,7 +451,7 @@ def cut_at(monkeypatch: pytest.MonkeyPatch, step: int) -> None:
 
         return counted
 
-    for name in ("write", "rename", "remove"):
+    for name in ("write_atomically", "rename_durably", "remove_if_exists"):
         monkeypatch.setattr(files, name, counting(getattr(files, name)))
     monkeypatch.setattr(shutil, "rmtree", counting(shutil.rmtree))
 

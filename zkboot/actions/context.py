@@ -38,9 +38,9 @@ def read_super_password(context: ActionContext) -> str:
     parameter_name = context.settings.aws.secret
     if secret is None and context.view.record is not None and context.view.record.started:
         raise StaleState(
-            f"waiting: the parameter {parameter_name} is missing in SSM, and without it no member can join or leave. Create it again as a "
-            "SecureString with a new value. Then run `systemctl stop zookeeper` on one member after the other; recovery starts "
-            "each server with the new value"
+            f"waiting: the parameter {parameter_name} is missing in SSM, and without it no member can join or leave. Create it"
+            " again as a SecureString with a new value. Then run `systemctl stop zookeeper` on one member after the other;"
+            " recovery starts each server with the new value"
         )
     if secret is None:
         raise StaleState(f"waiting: the seed has not created the parameter {parameter_name} yet")

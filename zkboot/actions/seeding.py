@@ -279,10 +279,10 @@ def ensure_cluster_id_and_password(world: World, settings: Settings, record: Clu
         stored_cluster_id = record.cluster_id if was_created else world.store.get_secret(settings.aws.witness)
     if stored_cluster_id != record.cluster_id:
         raise Halted(
-            f"halted: the record belongs to cluster {record.cluster_id}, but the parameter {settings.aws.witness} names "
-            f"{stored_cluster_id}: no server is started. If cluster {stored_cluster_id} still exists, its record was overwritten: put back its last "
-            f"version (`aws s3api list-object-versions --bucket {settings.aws.bucket} --prefix "
-            f"{records.record_key(settings.cluster)}` lists all). If that cluster is gone for good, delete the parameter"
+            f"halted: the record belongs to cluster {record.cluster_id}, but the parameter {settings.aws.witness} names"
+            f" {stored_cluster_id}: no server is started. If cluster {stored_cluster_id} still exists, its record was"
+            f" overwritten: put back its last version (`aws s3api list-object-versions --bucket {settings.aws.bucket} --prefix"
+            f" {records.record_key(settings.cluster)}` lists all). If that cluster is gone for good, delete the parameter"
         )
     if world.store.get_secret(settings.aws.secret) is None:
         with step("secret"):

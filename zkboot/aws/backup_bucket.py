@@ -89,7 +89,8 @@ class BackupBucketClient:
         if response["ContentLength"] > max_bytes:
             response["Body"].close()
             raise DamagedData(
-                f"{self._format_s3_url(key)} has {format_size(response['ContentLength'])}, and may have at most {format_size(max_bytes)}"
+                f"{self._format_s3_url(key)} has {format_size(response['ContentLength'])}, and may have at"
+                f" most {format_size(max_bytes)}"
             )
         return bytes(response["Body"].read())
 

@@ -124,8 +124,8 @@ def _select_files_with_retries(folders: DataFolders, min_zxid: int, open_files: 
                     return file_set
                 if time.monotonic() > deadline:
                     raise UnknownFact(
-                        f"{folders.log_dir} ends with transaction 0x{file_set.last_zxid:x} after {LOG_CATCH_UP_TIMEOUT_SECONDS:g} s; the ensemble is at"
-                        f" 0x{min_zxid:x}: this server is behind",
+                        f"{folders.log_dir} ends with transaction 0x{file_set.last_zxid:x} after"
+                        f" {LOG_CATCH_UP_TIMEOUT_SECONDS:g} s; the ensemble is at 0x{min_zxid:x}: this server is behind",
                         "try again later, or on another member",
                     )
             except (DamagedData, FileNotFoundError) as error:

@@ -100,7 +100,8 @@ def iter_verified_pieces(manifest: Manifest, tarball_name: str, chunks: Iterable
         if len(piece) != expected_size:
             mismatch_offset = offset + min(len(piece), max(expected_size, 0))
             raise DamagedData(
-                f"{tarball_name}, offset {mismatch_offset}: the archive is shorter or longer than the {manifest.size} bytes in its manifest"
+                f"{tarball_name}, offset {mismatch_offset}: the archive is shorter or longer than the"
+                f" {manifest.size} bytes in its manifest"
             )
         if hashlib.sha256(piece).hexdigest() != manifest.pieces[piece_index]:
             raise DamagedData(f"{tarball_name}, offset {offset}: the {expected_size} bytes from here fail their SHA-256")

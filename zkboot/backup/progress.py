@@ -109,7 +109,10 @@ def format_progress_line(label: str, done: int, total: int, seconds: float, colu
     rate = done / max(seconds, 0.001)
     time_left = f", {format_duration((total - done) / rate)} left" if 0 < done < total else ""
     unit_size, unit_label = _choose_unit(total, unit_name)
-    statistics = f"{fraction:4.0%} {done / unit_size:.0f} of {total / unit_size:.0f} {unit_label}, {rate / unit_size:.0f} {unit_label}/s{time_left}"
+    statistics = (
+        f"{fraction:4.0%} {done / unit_size:.0f} of {total / unit_size:.0f} {unit_label},"
+        f" {rate / unit_size:.0f} {unit_label}/s{time_left}"
+    )
     bar_width = min(MAX_BAR_CELLS, columns - len(f"{label} [] {statistics}"))
     filled_cells = int(fraction * bar_width)
     bar = f"[{'#' * filled_cells}{'-' * (bar_width - filled_cells)}] " if bar_width >= MIN_BAR_CELLS else ""

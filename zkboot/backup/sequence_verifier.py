@@ -191,13 +191,13 @@ def require_compatible_settings(manifest: Manifest, settings: Settings) -> None:
     """Raise Unfit if this node's server might refuse or delete data that the backup's own servers accepted."""
     if manifest.largest > max_loadable_record_bytes(settings):
         raise IncompatibleSettings(
-            f"the backup {manifest.name} may hold records of {manifest.largest} bytes, and this node's server loads no more than"
-            f" {max_loadable_record_bytes(settings)}. Set zookeeper.jute_maxbuffer = {sizing.compute_min_jute_maxbuffer(manifest.largest)} or more, then run this"
-            " again"
+            f"the backup {manifest.name} may hold records of {manifest.largest} bytes, and this node's server loads no"
+            f" more than {max_loadable_record_bytes(settings)}. Set zookeeper.jute_maxbuffer ="
+            f" {sizing.compute_min_jute_maxbuffer(manifest.largest)} or more, then run this again"
         )
     if manifest.extended_types and not has_extended_types(settings):
         raise IncompatibleSettings(
-            f"the backup {manifest.name} is of servers with extendedTypesEnabled, but this node's server runs without it and"
-            " would delete all znodes with a time to live. Set zookeeper.extra.extendedTypesEnabled = true on every node, then"
-            " run this again"
+            f"the backup {manifest.name} is of servers with extendedTypesEnabled, but this node's server runs"
+            " without it and would delete all znodes with a time to live. Set zookeeper.extra.extendedTypesEnabled = true"
+            " on every node, then run this again"
         )

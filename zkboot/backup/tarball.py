@@ -13,6 +13,7 @@ import os
 import tarfile
 import zlib
 from collections.abc import Callable, Iterator
+from functools import partial
 from typing import NamedTuple
 
 from zkboot.backup.file_selection import BackupFileSet
@@ -139,9 +140,7 @@ def iter_files(
     reader = GzipReader(tarball_name, iter_verified_pieces(manifest, tarball_name, chunks), gzip_library)
     for file in manifest.files:
         _require_matching_header(reader.read_exactly(TAR_BLOCK_BYTES), file, tarball_name)
-        stream = HashingReader(
-            reader.read, f"{tarball_name}: {file.path}", file.size, lambda piece, path=file.path: on_content(path, piece)
-        )  # type: ignore[misc]
+        stream = HashingReader(reader.read, f"{tarball_name}: {file.path}", file.size, partial(on_content, file.path))
         yield file, stream
         if stream.sha256 != file.sha256:
             raise DamagedData(f"{tarball_name}: {file.path}: its SHA-256 is {stream.sha256}, in the manifest {file.sha256}")
@@ -161,7 +160,8 @@ def _require_manifest_zxid_range(verifier: SequenceVerifier, manifest: Manifest,
     if (verifier.snapshot_zxid, verifier.last_zxid) != (manifest.first, manifest.last):
         manifest_range = f"0x{manifest.first:x} to 0x{manifest.last:x}"
         raise DamagedData(
-            f"{tarball_name} holds transactions 0x{verifier.snapshot_zxid:x} to 0x{verifier.last_zxid:x}, by its manifest {manifest_range}"
+            f"{tarball_name} holds transactions 0x{verifier.snapshot_zxid:x} to 0x{verifier.last_zxid:x}, by"
+            f" its manifest {manifest_range}"
         )
 
 

@@ -44,4 +44,7 @@ def verify_and_mark_backup(
 
 def format_size_and_rate(manifest: Manifest, seconds: float) -> str:
     rate = format_size(manifest.uncompressed_bytes / max(seconds, 0.001))
-    return f"{format_size(manifest.uncompressed_bytes)}, an archive of {format_size(manifest.size)}, in {format_duration(seconds)} ({rate}/s)"
+    return (
+        f"{format_size(manifest.uncompressed_bytes)}, an archive of {format_size(manifest.size)}, in"
+        f" {format_duration(seconds)} ({rate}/s)"
+    )

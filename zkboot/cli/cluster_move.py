@@ -152,8 +152,9 @@ def _announce_move_once_source_state_is_known(
         except UnknownFact as error:
             if isinstance(error, active_cluster.NoEvidence) or node_world.clock.monotonic() >= deadline:
                 log(
-                    f"WARNING: it is unknown whether cluster {source_id} still runs ({error.problem}), so it is not marked as "
-                    f"moved. If the clients stay here, type {active_cluster.format_clients_stay_command(source_id)}, which restores nothing"
+                    f"WARNING: it is unknown whether cluster {source_id} still runs ({error.problem}), so it is not"
+                    " marked as moved. If the clients stay here, type"
+                    f" {active_cluster.format_clients_stay_command(source_id)}, which restores nothing"
                 )
                 return
         node_world.clock.sleep(settings.timing.turn_pause)

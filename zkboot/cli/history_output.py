@@ -150,7 +150,8 @@ def format_znode_text(past_znode: PastZnode) -> str:
     return "\n".join(
         (
             f"{path} {position}",
-            f"{past_znode.znode.kind}, created {format_time_with_ms(stat.ctime / 1000)} (0x{stat.czxid:x}){changed}, version {stat.version}",
+            f"{past_znode.znode.kind}, created {format_time_with_ms(stat.ctime / 1000)}"
+            f" (0x{stat.czxid:x}){changed}, version {stat.version}",
             f"ACLs: {acls}",
             f"children: {', '.join(map(escape_unprintable, past_znode.children[:MAX_CHILDREN_SHOWN])) or 'none'}{overflow_note}",
             "data: null" if past_znode.znode.data_is_null else f"data: {len(data)} bytes",
@@ -194,7 +195,8 @@ def format_top_text(usage: UsageReport) -> str:
     end = usage.chain
     gap = f" Nothing later is known, because {usage.chain.gap_reason}." if usage.chain.gap_reason else ""
     lines = [
-        f"About {usage.total.quantity:,} znodes, {format_size(usage.total.size)}, {format_duration(end.age_seconds)} ago (transaction 0x{end.last_zxid:x}).{gap}"
+        f"About {usage.total.quantity:,} znodes, {format_size(usage.total.size)}, {format_duration(end.age_seconds)} ago"
+        f" (transaction 0x{end.last_zxid:x}).{gap}"
     ]
     if usage.period:
         began, ended = usage.period

@@ -102,7 +102,7 @@ def _show_remote_status(options: Namespace) -> int:
     gather_facts = partial(cluster_facts.gather_cluster_facts, load_command_settings(options))
     format_status = partial(
         remote_status_output.format_status_json if options.json else remote_status_output.format_status_text,
-        place=make_hint_rewriter(options),
+        hints=make_hint_rewriter(options),
     )
     if options.watch is not None:
         watch.redraw_forever(lambda: format_status(gather_facts()), options.watch, options.json)

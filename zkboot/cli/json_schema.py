@@ -13,15 +13,15 @@ from zkboot.loop.pause import Pause
 from zkboot.tls.status import TlsStatus
 
 JSON_KEYS_BY_TYPE: Mapping[type, str] = {
-    Status: "tolerance decision=turn.decision servers refused_connections pause tls next stream drill_failure"
-    " dns_failure silence_failure observation=turn.observation",
+    Status: "tolerance decision=cycle.decision servers refused_connections pause tls next stream drill_failure dns_failure"
+    " silence_failure observation=cycle.observation",
     model.Unknown: "unknown=why",
     model.Decision: "row row_name=name action reason choices change aside back_up conditions noted=conditions",
     model.Reconfiguration: "joining leaving version",
     model.Server: "id address role client_port quorum_port election_port",
-    ServerStats: "version behind connections uptime refused mismatches stalls counters_unknown=unknown",
-    Pause: "until left by",
-    TlsStatus: "levels wish certificate_days why_off auth_problem",
+    ServerStats: "version behind connections uptime refused mismatches stalls counters_unknown",
+    Pause: "until left=seconds_left by=requested_by",
+    TlsStatus: "levels=stages wish=desired_mode certificate_days=certificate_days_left why_off=disabled_reason auth_problem",
     UpcomingTasks: "backup drill audit",
     StreamStatus: "age gap",
     model.Observation: "me limits cluster terminating record reports group witnesses backup disk server quorum foreign date"
@@ -31,8 +31,8 @@ JSON_KEYS_BY_TYPE: Mapping[type, str] = {
     model.ClusterScope: "account region vpc group",
     model.Limits: "max_voters id_offset staleness start consistency auto_restore report backups ports canary",
     model.Ports: "client quorum election",
-    model.ClusterRecord: "revision nonce cluster_id scope generation state seed started created zk_epoch members source intent origin"
-    " restart losses",
+    model.ClusterRecord: "revision nonce cluster_id scope generation state seed started created zk_epoch members source intent"
+    " origin restart losses",
     model.RollingRestart: "waiting current",
     model.GenerationOrigin: "at zxid whole",
     model.DataLoss: "generation at zxid",

@@ -79,7 +79,8 @@ def _rotate_password_and_restart(options: Namespace) -> int:
     rolling.replace_super_password(settings)
     retry_command = f"zkboot restart --cluster {settings.cluster}"
     log(
-        f"{settings.aws.secret} has a new password. The old one works until the servers restart; if that fails, run `{retry_command}`"
+        f"{settings.aws.secret} has a new password. The old one works until the servers restart; if"
+        f" that fails, run `{retry_command}`"
     )
     options.confirm = settings.cluster
     argv = ["restart", "--json"] if options.json else ["restart"]
@@ -132,7 +133,8 @@ def client(options: Namespace) -> int:
                 f"the certificates of the CA {certificate.name} are accepted until {certificate.expires}", **certificate._asdict()
             )
             log(
-                f"each client joins this file with its key and certificate, as docs/security.md says: {fetch_command} > {certificate.name}.pem"
+                f"each client joins this file with its key and certificate, as docs/company-ca.md says: {fetch_command} >"
+                f" {certificate.name}.pem"
             )
         else:
             log(
@@ -143,7 +145,8 @@ def client(options: Namespace) -> int:
             if issued_before:
                 revoke_command = f"zkboot client revoke {certificate.name}"
                 log(
-                    f"the former key of {certificate.name} stays valid; if it was stolen, run `{revoke_command}` and issue it again"
+                    f"the former key of {certificate.name} stays valid; if it was stolen, run"
+                    f" `{revoke_command}` and issue it again"
                 )
         if not _try_reload_on_member(options):
             log("the members learn this within an hour; `sudo zkboot reload` on one of them tells all at once")

@@ -57,7 +57,10 @@ class UpcomingTasks(NamedTuple):
     audit: SecondsUntilDue
 
     def format_line(self) -> str:
-        return f"due next: backup {_format_due_time(self.backup)}; drill {_format_due_time(self.drill)}; full check of this node {_format_due_time(self.audit)}"
+        return (
+            f"due next: backup {_format_due_time(self.backup)}; drill {_format_due_time(self.drill)}; full check of this node"
+            f" {_format_due_time(self.audit)}"
+        )
 
 
 class StreamStatus(NamedTuple):

@@ -170,7 +170,9 @@ def _format_health_warnings(status: Status) -> Iterator[str]:
                 "its answer to `mntr` is late or incomplete. Try again, or raise timing.ask_timeout"
             )
         if stats.mismatches:
-            yield f"WARNING: the tree of server {server_id} differed from the leader's after {stats.mismatches} transactions; {see}"
+            yield (
+                f"WARNING: the tree of server {server_id} differed from the leader's after {stats.mismatches} transactions; {see}"
+            )
     if status.drill_failure:
         yield f"WARNING: {status.drill_failure}; {see}"
     if status.dns_failure:
@@ -280,7 +282,10 @@ def _describe_this_node(observation: Observation) -> Iterator[str]:
         state = "runs, does not serve"
     else:
         state = str(process.mode)
-    yield f"this node: {observation.me.instance_id}, {observation.me.address}, {observation.me.zone}; {server}, {state}; disk: {_describe_disk(observation.disk)}"
+    yield (
+        f"this node: {observation.me.instance_id}, {observation.me.address},"
+        f" {observation.me.zone}; {server}, {state}; disk: {_describe_disk(observation.disk)}"
+    )
     if isinstance(observation.terminating, Unknown):
         yield f"it is unknown whether Auto Scaling is terminating it: {observation.terminating.why}"
     elif observation.terminating:

@@ -73,7 +73,11 @@ def describe_restore_effect(
         return f"{restore_plan.effect_description}. All present data leaves the ensemble, and {SESSIONS_END_MESSAGE}"
     if _is_provably_lossless(world, observation, restore_plan):
         return f"{restore_plan.effect_description}. No write is lost"
-    return f"{restore_plan.effect_description}. {_describe_lost_transactions(repository, observation.record.cluster_id, restore_plan.last_zxid)}, and {SESSIONS_END_MESSAGE}"
+    return (
+        f"{restore_plan.effect_description}."
+        f" {_describe_lost_transactions(repository, observation.record.cluster_id, restore_plan.last_zxid)},"
+        f" and {SESSIONS_END_MESSAGE}"
+    )
 
 
 def _is_provably_lossless(world: World, observation: Observation, restore_plan: RestorePlan) -> bool:

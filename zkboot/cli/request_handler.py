@@ -165,4 +165,5 @@ def truncate_output(output: str, as_json: bool) -> str:
     first = encoded[: encoded.rfind(b"\n", 0, MAX_OUTPUT_BYTES // 2) + 1]
     last = encoded[-MAX_OUTPUT_BYTES // 2 :].partition(b"\n")[2]
     note = "lines are left out here, because Run Command carries only 24,000 characters"
-    return f"{first.decode()}{(cycle_log.format_json_line if as_json else cycle_log.format_text_line)(time.time(), note, {})}\n{last.decode()}"
+    format_line = cycle_log.format_json_line if as_json else cycle_log.format_text_line
+    return f"{first.decode()}{format_line(time.time(), note, {})}\n{last.decode()}"

@@ -124,9 +124,9 @@ def plan_firewalld_rules(
             commands += [("firewall-cmd", "--permanent", *arguments), ("firewall-cmd", *arguments)]
     opened = [port for port in ports if any(port in closed_ports for closed_ports in ports_by_zone.values())]
     warnings = [
-        f"the zone {zone} has no rule for the TCP ports {', '.join(map(str, find_ports_without_rule(zone)))}. If members or clients are"
-        f" among its sources ({' '.join(_parse_zone_field(text_by_zone[zone], 'sources'))}), open them:"
-        f" firewall-cmd --permanent --zone={zone} --add-port=PORT/tcp; firewall-cmd --reload"
+        f"the zone {zone} has no rule for the TCP ports {', '.join(map(str, find_ports_without_rule(zone)))}. If members or"
+        f" clients are among its sources ({' '.join(_parse_zone_field(text_by_zone[zone], 'sources'))}), open them: firewall-cmd"
+        f" --permanent --zone={zone} --add-port=PORT/tcp; firewall-cmd --reload"
         for zone in zones_with_sources
         if zone not in ports_by_zone and not accepts_all(zone) and find_ports_without_rule(zone)
     ]

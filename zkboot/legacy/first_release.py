@@ -1,13 +1,15 @@
-"""Kept names whose arguments in 0.1.0 differ from those of all later releases. Each takes both."""
+"""Kept names whose arguments in an early release differ from those of all later releases. Each takes both."""
 
+import time
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
-from zkboot.actions import terminated_instances
+from zkboot.actions import state_writes, terminated_instances
 from zkboot.actions.context import ActionContext
 from zkboot.backup.catalogue import BackupEntry, Catalogue
-from zkboot.backup.manifest import Manifest
+from zkboot.backup.manifest import Manifest, TarballFile
 from zkboot.backup.store import ObjectStore
+from zkboot.backup.tarball import WrittenTarball
 from zkboot.cli import node_status_output
 from zkboot.cli.node_status import Status
 from zkboot.errors import EndedBySignal
@@ -19,7 +21,7 @@ from zkboot.loop.cycle import CycleLogger, CycleResult
 from zkboot.loop.fact_gathering import observe_cluster
 from zkboot.loop.node_state import NodeState
 from zkboot.loop.quick_check import QuickCheckFacts
-from zkboot.model import Action, ClusterRecord, DiskState, Mode, Observation, Quorum
+from zkboot.model import Action, Claim, ClusterRecord, DiskState, Mode, Observation, Quorum
 from zkboot.monitoring.logs import batches
 from zkboot.operator import forced_recovery, member_stop, preconditions
 from zkboot.policy import reports, table
@@ -29,10 +31,12 @@ from zkboot.settings.keys import Aws, Settings
 from zkboot.stream.point_in_time import RestorePoint
 from zkboot.upkeep import inventory
 from zkboot.world import World
+from zkboot.zookeeper.file_formats import data_files
 from zkboot.zookeeper.file_formats.transactions import CREATE, DELETE, TransactionEffect, TreeDigest, ZnodeChange
 from zkboot.zookeeper.file_formats.tree_summary import TreeSummary
+from zkboot.zookeeper.protocol.client_session import Session
 
-__all__ = ["ActionContext", "CycleResult", "EndedBySignal", "QuickCheckFacts", "TransactionEffect"]
+__all__ = ["ActionContext", "CycleResult", "EndedBySignal", "QuickCheckFacts", "Session", "TransactionEffect", "WrittenTarball"]
 
 
 def _also(present: Function) -> Callable[[Function], Function]:
@@ -40,15 +44,17 @@ def _also(present: Function) -> Callable[[Function], Function]:
     return lambda former: overloaded(present, former)
 
 
-def _with_words(present: Function, parameter: str = "view") -> Function:
+def _with_words(present: Function) -> Function:
     """The cluster view was called `words`."""
-    return overloaded(present, renamed(present, **{parameter: "words"}))
+    return overloaded(present, renamed(present, view="words"))
 
 
 forget_the_gone = _with_words(terminated_instances.delete_old_reports)
 outlived = _with_words(reports.report_is_obsolete)
 own_archive = _with_words(preconditions.find_quarantined_data_for_reseed)
-failing = _with_words(table.first_failed_condition_of_row, "w")
+failing = _with_words(table.first_failed_condition_of_row)
+put_report = _with_words(state_writes.write_own_report)
+report_membership = _with_words(state_writes.report_membership_if_changed)
 hook_to_keep = _with_words(loop.hook_to_keep)
 refreshed = _with_words(reports.next_report_state)
 settle_light = _with_words(turning.enable_quick_checks)
@@ -145,12 +151,31 @@ def watch_addresses(seen: Observation) -> frozenset[str]:
     return resting.addresses_to_poll(seen, Action.WAIT)
 
 
+@_also(state_writes.build_own_claim)
+def own_claim(a: ActionContext) -> Claim:
+    return state_writes.build_own_claim(a, a.view.record.members if a.view.record else {})
+
+
+def _written(
+    cls: type, files: tuple[TarballFile, ...], first: int, last: int, size: int, sha256: str, pieces: tuple[str, ...]
+) -> WrittenTarball:
+    return WrittenTarball(
+        files=files, first=first, last=last, largest=data_files.MAX_LENGTH_BYTES, size=size, sha256=sha256, pieces=pieces
+    )
+
+
+def _session(self: Session, client: Any, address: str, port: int, deadline: float) -> None:
+    Session.__init__(self, client, address, port, deadline, deadline - time.monotonic())
+
+
 def _effect(cls: type, paths: tuple[tuple[str, bool], ...], digest: TreeDigest | None) -> TransactionEffect:
     return TransactionEffect(tuple(ZnodeChange(CREATE if exists else DELETE, path) for path, exists in paths), digest)
 
 
 extend_constructor(ActionContext, renamed(ActionContext, view="words"))
 extend_constructor(TransactionEffect, _effect)
-extend_constructor(EndedBySignal, renamed(EndedBySignal, left="stands"))
+extend_constructor(EndedBySignal, renamed(EndedBySignal, remaining_work="stands"))
 extend_constructor(QuickCheckFacts, renamed(QuickCheckFacts, terminating="taken"))
 extend_constructor(CycleResult, renamed(CycleResult, nothing_done="beaten"))
+extend_constructor(Session, _session)
+extend_constructor(WrittenTarball, _written)

@@ -14,230 +14,862 @@ from zkboot.legacy.arguments import Function, accepts, with_former_keywords
 
 # Each line has the former module, the present module, and the names that went there: NAME, FORMER=PRESENT, or * for all others.
 TABLE = """\
-actions.configurations actions.configurations seed_alone=configuration_of_seed gone_on_without_me=committed_without_me
-actions.configurations actions.configurations newest_told=newest_reported with_me_watching=with_me_as_observer
-actions.configurations policy.configurations *
-actions.given actions.context *
+actions actions EFFECTS=ACTION_HANDLERS act=execute_action
+actions.configurations policy.start_configuration * address_of=address_of_server
+actions.configurations policy.start_configuration committed_without_me=find_proposal_committed_by_peers
+actions.configurations policy.start_configuration configuration_of_seed=seed_only_configuration
+actions.configurations policy.start_configuration configuration_to_take_over=choose_replacement_configuration
+actions.configurations policy.start_configuration first_version=first_configuration_version
+actions.configurations policy.start_configuration gone_on_without_me=find_proposal_committed_by_peers
+actions.configurations policy.start_configuration newest_reported=newest_reported_configuration
+actions.configurations policy.start_configuration newest_told=newest_reported_configuration seed_alone=seed_only_configuration
+actions.configurations policy.start_configuration to_elect=choose_election_configuration with_me_as_observer=with_self_as_observer
+actions.configurations policy.start_configuration with_me_watching=with_self_as_observer with_my_vote=with_self_as_voter
+actions.context actions.context password=read_super_password
+actions.given actions.context * password=read_super_password
 actions.given legacy.first_release Act=ActionContext
-actions.gone actions.old_reports *
+actions.gone actions.terminated_instances *
 actions.gone legacy.first_release forget_the_gone outlived
-actions.lost_record actions.writing *
-actions.members actions.members changed=change_members expect_no_more=expect_no_new_data
-actions.members actions.members expect_successors=expect_quorum_without_me through=server_to_ask told=with_voters
-actions.old_reports actions.old_reports forget_the_gone=delete_old_reports
-actions.old_reports policy.reports told_at
-actions.server actions.server stop_own=stop
-actions.writing actions.writing says=what_to_report
-actions.writing policy.reports what_to_report
-adoptable migrate.adoptable *
-adoptions operator.adopt *
+actions.gone policy.reports told_at=configuration_sort_key
+actions.lost_record actions.state_writes * adopt=recreate_lost_record
+actions.members actions.membership_changes * abandon=abandon_launch_hook change_members=request_reconfiguration
+actions.members actions.membership_changes changed=request_reconfiguration expect_no_more=require_no_new_data
+actions.members actions.membership_changes expect_no_new_data=require_no_new_data
+actions.members actions.membership_changes expect_quorum_without_me=require_quorum_without_this_node
+actions.members actions.membership_changes expect_successors=require_quorum_without_this_node join=join_ensemble
+actions.members actions.membership_changes leave=leave_ensemble let_go=complete_termination_hook let_in=complete_launch_hook
+actions.members actions.membership_changes not_waiting=format_hook_not_waiting_hint reconfigure=reconfigure_and_report
+actions.members actions.membership_changes rejoin=confirm_quorum_and_rejoin server_to_ask=choose_reconfiguration_address
+actions.members actions.membership_changes takes_password=can_own_server_take_admin_request through=choose_reconfiguration_address
+actions.members actions.membership_changes told=format_reason_with_voters with_voters=format_reason_with_voters
+actions.old_reports actions.terminated_instances * end_their_hooks=complete_dead_termination_hooks
+actions.old_reports actions.terminated_instances forget_the_gone=delete_old_reports
+actions.old_reports policy.reports is_of_no_use=report_is_obsolete told_at=configuration_sort_key
+actions.promises actions.promises is_reported=is_report_current obey=stop_server_for_intent others_serving=other_serving_ids
+actions.promises actions.promises report_disk=report_disk_state stop_as_seen=stop_server_and_recheck_disk
+actions.promises actions.promises withdraw=withdraw_promise
+actions.seeding actions.seeding create=create_cluster created=with_generation_created former=read_restored_backup_identity
+actions.seeding actions.seeding highest_epoch=highest_known_epoch next_generation=build_next_generation_record prove=prove_quorum
+actions.seeding actions.seeding put_secrets=ensure_cluster_id_and_password reseed=begin_reseed restore=begin_restore
+actions.seeding actions.seeding restoring=build_restore_record seed=build_and_start_seed seed_at_once=start_seed_in_same_cycle
+actions.seeding actions.seeding set_created=mark_generation_created source_archive=source_quarantine_name
+actions.seeding actions.seeding unpack=download_backup_to_quarantine
+actions.seeding zookeeper.data.session_reset EPOCH_MARGIN=EPOCHS_PER_GENERATION
+actions.server actions.local_server * NO_CONFIGURATION=EMPTY_CONFIGURATION archive=stop_server_and_quarantine_data
+actions.server actions.local_server fence_on_disk=mark_commit_point_on_disk release=clear_promise_on_disk restart=restart_server
+actions.server actions.local_server start=configure_and_start_server start_own=start_server_with_own_data stop=stop_server
+actions.server actions.local_server stop_own=stop_server
+actions.writing actions.state_writes * amend_record=update_record_with_retry claim=claim_server_id ids_in_use=server_ids_in_use
+actions.writing actions.state_writes look_again=require_record_unchanged replace_record=replace_observed_record
+actions.writing actions.state_writes stage=record_without_volatile_fields with_claim=add_own_claim
+actions.writing actions.state_writes write_report=write_own_report_as_step
+actions.writing legacy.first_release own_claim put_report report_membership
+actions.writing policy.reports says=reported_state_of_disk what_to_report=reported_state_of_disk
+adoptable migrate.adoption_checks * check=require_adoptable of_the_configuration=find_membership_obstacles
+adoptable migrate.adoption_checks of_the_others=find_peer_obstacles of_the_own_file=find_zoo_cfg_obstacles
+adoptions migrate.adopt * adopt_live=adopt_live_member adopted_record=create_adoption_record await_service=wait_until_serving
+adoptions migrate.adopt claim_adopted=claim_existing_server_id follow_group=move_cluster_to_this_group
+adoptions migrate.adopt is_of_record=is_record_for_this_member still_there=find_live_members_outside_group
+adoptions migrate.adopt take_in=adopt_data_and_server_id take_in_last=adopt_sole_survivor
+adoptions migrate.adopt take_promise_back=withdraw_empty_disk_promise
+aws.backups aws.backup_bucket * LIMITS=TRANSFER_CLIENT_OPTIONS MOST_DELETED=MAX_KEYS_PER_DELETE MOST_PARTS=MAX_PARTS
+aws.backups aws.backup_bucket OF_A_PART=PART_RESPONSE_FIELDS PART=MIN_PART_BYTES S3Backups=S3BackupStore
+aws.backups aws.backup_bucket S3Upload=S3MultipartUpload credentials_of=choose_credentials_file md5_of=build_content_md5_argument
+aws.backups aws.backup_bucket of_second_bucket=derive_copy_bucket_settings
 aws.descriptions legacy.aws *
-aws.logs aws.logs Told=StoredEvent
+aws.group aws.auto_scaling * ACTIVITIES=MAX_ACTIVITIES_READ AutoScaling=AutoScalingGroupClient MOST_VALUES=MAX_FILTER_VALUES
+aws.group aws.auto_scaling NO_HOOK_WAITS=NO_ACTIVE_HOOK_MESSAGE node_metadata=create_metadata_client
+aws.imds aws.imds Answer=HttpResponse GROUP_TAG=GROUP_NAME_TAG IDENTITY=IDENTITY_DOCUMENT_FIELDS Imds=ImdsClient
+aws.imds aws.imds LONGEST=MAX_RESPONSE_BYTES OBSERVERS=OBSERVER_GROUP_SUFFIX TAKEN=TERMINATED_STATE TIMEOUT=TIMEOUT_SECONDS
+aws.imds aws.imds TOKEN_LIFE=TOKEN_TTL_SECONDS WARMED=WARM_POOL_STATE_PREFIX no_other_source=raise_group_unknown
+aws.logs aws.cloudwatch_logs * NO_LIMIT_OF_OURS=INVALID_EVENT_ERROR_CODE NO_STREAM=MISSING_STREAM_ERROR_CODE
+aws.logs aws.cloudwatch_logs OF_METRICS=EMBEDDED_METRICS_HEADER StoredEvent=StoredLogEvent Told=StoredLogEvent
+aws.proxy aws.proxy AUTHORITIES=SYSTEM_CA_BUNDLE TUNNEL=TUNNEL_ERROR_PREFIX after_failure=advise_on_failure
+aws.proxy aws.proxy failure=describe_failure keep_out=add_to_no_proxy trust=use_system_ca_bundle
+aws.route53 aws.route53 Route53=Route53MemberNames TTL=TTL_SECONDS TYPES=RECORD_TYPES
+aws.s3 aws.s3_store * CONFLICT_PAUSES=CONFLICT_BACKOFF_SECONDS
+aws.segments aws.segment_bucket * Segments=S3SegmentStore
 aws.segments legacy.aws refusal
-backup.cold upkeep.cold *
+aws.session aws.operator_mode SIGNED_OUT=SIGNED_OUT_ERRORS
+aws.session aws.session ATTEMPTS=MAX_ATTEMPTS CONNECT_TIMEOUT=CONNECT_TIMEOUT_SECONDS Clients=ClientCache
+aws.session aws.session DENIED=ACCESS_DENIED_CODES HINTS=EXTRA_PERMISSION_HINTS METADATA_TIMEOUT=METADATA_TIMEOUT_SECONDS
+aws.session aws.session NOT_BELIEVED=AUTHENTICATION_ERROR_CODES READ_TIMEOUT=READ_TIMEOUT_SECONDS TOO_MANY=THROTTLING_CODES
+aws.session aws.session WITHOUT_CREDENTIALS=MISSING_CREDENTIALS_ERRORS asking=translate_aws_errors clients=get_shared_clients
+aws.session aws.session code_of=get_error_code date_of=parse_response_date get_object=get_object_or_none
+aws.session aws.session listed=find_object_in_listing status_of=get_http_status
+backup.age_file backup.age_file forget=delete_age_file path=age_file_path read=read_newest_backup write=write_newest_backup
+backup.archive backup.gzip_stream Checksums=StreamHasher GZIP=GZIP_WINDOW_BITS
+backup.archive backup.tarball * BLOCK=TAR_BLOCK_BYTES END=END_OF_TAR LEVEL=COMPRESSION_LEVEL MODE=FILE_MODE check=verify_tarball
+backup.archive backup.tarball name_of=file_name_of nothing=ignore_progress opened=iter_files write=write_tarball
+backup.archive legacy.first_release Written=WrittenTarball
+backup.catalogue backup.catalogue Entry=BackupEntry has_all=has_all_acknowledged_writes load=load_manifest
+backup.catalogue backup.catalogue of_listing=catalogue_from_listing read=read_catalogue
+backup.cold upkeep.cold_backup * pending=has_pending_reconfiguration refusal=reason_not_to_stop start_again=start_server_again
+backup.cold upkeep.cold_backup stopped=keep_server_stopped
+backup.compressed backup.gzip_stream * Checksums=StreamHasher FAST=FAST_ZLIB GZIP=GZIP_WINDOW_BITS Inflated=GzipReader
+backup.compressed backup.gzip_stream Inflater=GzipLibrary NOT_GZIP=GZIP_ERRORS verified=iter_verified_pieces
 backup.copies legacy.backups bring=copy_missing copy=copy_backup copy_missing is_another_backup is_anothers=is_another_backup
-backup.copies upkeep.copies * lacking=missing
+backup.copies upkeep.backup_copies * lacking=find_uncopied_backups missing=find_uncopied_backups
 backup.drill legacy.backups drill unpack
 backup.drill legacy.first_release compare expected loaded sentence
-backup.drill restore.drill *
-backup.lease upkeep.lease * Held=LeaseTaken
+backup.drill restore.drill * OtherData=StreamDataMismatch Took=DrillTimings add=append_stream_timed
+backup.drill restore.drill difference=describe_tree_difference
+backup.lease upkeep.lease * Held=LeaseTaken LASTS=LEASE_TTL_SECONDS RENEWED=RENEW_INTERVAL_SECONDS free=can_acquire_lease
+backup.lease upkeep.lease held=hold_lease
 backup.making legacy.backups already_backed_up begin copy finish hot make needless=already_backed_up still_current stopped upload
-backup.making upkeep.making *
+backup.making upkeep.backup_creation * ATTEMPTS=HOT_BACKUP_ATTEMPTS Begun=BackupStart COLD=COLD_MODE
+backup.making upkeep.backup_creation current_epoch=read_current_epoch expect_same=require_unchanged_identity
+backup.making upkeep.backup_creation new_name=next_backup_name source=data_folders_from_settings
+backup.making upkeep.backup_creation zookeeper_version=detect_zookeeper_version
+backup.manifest backup.manifest ARCHIVE=TARBALL_SUFFIX CURRENT=CURRENT_SUFFIX DAMAGED=DAMAGED_SUFFIX DIFFERS=DIFFERS_SUFFIX
+backup.manifest backup.manifest DRILLED=DRILLED_SUFFIX File=TarballFile MANIFEST=MANIFEST_SUFFIX NAME=NAME_PATTERN
+backup.manifest backup.manifest NAME_FORMAT=NAME_TIME_FORMAT PATH=DATA_FILE_PATTERN PIECE=PIECE_BYTES SHA256=SHA256_PATTERN
+backup.manifest backup.manifest VERIFIED=VERIFIED_SUFFIX instant_of=start_time_from_name is_name=is_backup_name
+backup.manifest backup.manifest is_path=is_data_file_path name_of=backup_name_at of_json=parse_manifest to_json=serialize_manifest
 backup.manifest legacy.constants ZXID
-backup.node upkeep.node * look=read_node
+backup.node upkeep.node_facts * Node=NodeFacts belongs=data_belongs_to_cluster is_alone=is_sole_voter look=read_node_facts
+backup.node upkeep.node_facts reached=highest_applied_zxid read_node=read_node_facts
 backup.old_archives legacy.backups delete_outdated
-backup.old_archives upkeep.old_archives *
+backup.old_archives upkeep.quarantine_cleanup * KEPT_FOR=OLD_GENERATION_RETENTION_SECONDS outdated=is_superseded_by_backup
+backup.progress backup.progress AT_ONCE=UNTHROTTLED_SECONDS CELLS=MAX_BAR_CELLS CLEARED=CLEAR_LINE EVERY=REDRAW_INTERVAL_SECONDS
+backup.progress backup.progress FEWEST=MIN_BAR_CELLS LONGEST_REST=MAX_SLEEP_SECONDS REST=SLEEP_TO_WORK_RATIO kept=call_on_progress
+backup.progress backup.progress line=format_progress_line resting=make_throttle screen=output_terminal shown=show_progress_bar
+backup.prune backup.retention Plan=PrunePlan
 backup.prune legacy.backups delete plan prune
-backup.prune upkeep.prune *
+backup.prune upkeep.prune * LEFT=INCOMPLETE_GRACE_SECONDS OBJECTS=SUFFIXES_IN_DELETION_ORDER foreign=reason_backup_is_foreign
+backup.prune upkeep.prune restored=backups_needed_for_restore rules=retention_rules_from_settings
 backup.restore legacy.backups NodeBackups
 backup.restore legacy.constants split
-backup.restore restore.unpack *
-backup.schedule upkeep.schedule *
-backup.scratch restore.scratch *
-backup.seen backup.age_file * Seen=NewestBackup
+backup.restore restore.file_writer Files=DataFileWriter Folders=TargetFolders
+backup.restore restore.seed_files * SPARE=DISK_HEADROOM_BYTES expect_room=require_disk_space full=describe_disk_shortage
+backup.restore restore.seed_files needs=compute_needed_bytes_by_disk of_manifest=summarize_backup
+backup.restore restore.seed_files streamed=summarize_backup_with_stream
+backup.retention backup.retention DAY=DAY_SECONDS PERIODS=CALENDAR_PERIOD_FORMATS Plan=PrunePlan Rules=RetentionRules
+backup.retention backup.retention kept=select_backups_to_keep
+backup.schedule upkeep.schedule * KEPT_INTERVAL=URGENT_BACKUP_INTERVAL_SECONDS TIMER_PERIOD=TIMER_PERIOD_SECONDS
+backup.schedule upkeep.schedule drill_due=seconds_drill_overdue due=seconds_backup_overdue
+backup.schedule upkeep.schedule due_after_gap=seconds_overdue_after_stream_gap order=rank_members_for_backup
+backup.schedule upkeep.schedule refusal=reason_to_wait_for_other_members unverified=is_verification_overdue
+backup.scratch restore.scratch_server * BESIDE_THE_FILES=DISK_HEADROOM_BYTES BESIDE_THE_HEAP=JVM_OVERHEAD_BYTES
+backup.scratch restore.scratch_server KILL_WITH_ZKBOOT=WATCHDOG_SCRIPT LAST_WORDS=ERROR_LOG_LINES
+backup.scratch restore.scratch_server OF_A_TREE=HEAP_BYTES_PER_FILE_BYTE PASSED=INHERITED_SETTINGS PAUSE=POLL_SECONDS
+backup.scratch restore.scratch_server Scratch=ScratchServer ZOO_CFG=ZOO_CFG_TEMPLATE emptied=clean_up_before_and_after
+backup.scratch restore.scratch_server expect_room=require_memory_and_disk heap_for=compute_heap_for_backup
+backup.scratch restore.scratch_server heap_of=compute_heap_for_files scratch=provision_scratch_server
+backup.seen backup.age_file * Seen=NewestBackup forget=delete_age_file path=age_file_path read=read_newest_backup
+backup.seen backup.age_file write=write_newest_backup
+backup.sequence backup.sequence_verifier * Sequence=SequenceVerifier Watched=HashingReader expect_fit=require_compatible_settings
+backup.sequence backup.sequence_verifier extended_types=has_extended_types largest=max_loadable_record_bytes
 backup.set_aside legacy.backups give_up=delete_outdated
-backup.set_aside upkeep.old_archives * WHILE=KEPT_FOR
-backup.sizes text *
-backup.store backup.store Store=ObjectStore
-backup.survey backup.survey Source=DataFolders
+backup.set_aside upkeep.quarantine_cleanup * WHILE=OLD_GENERATION_RETENTION_SECONDS outdated=is_superseded_by_backup
+backup.sizes text * SECONDS=SECONDS_PER_UNIT mib=format_size span=format_duration
+backup.source backup.restore_source * LAST=STREAM_END_PATTERN Source=RestoreSource source_of=parse_restore_source
+backup.store backup.store Listing=ObjectListing Store=ObjectStore
+backup.survey backup.file_selection * AHEAD_SECONDS=LOG_CATCH_UP_TIMEOUT_SECONDS ATTEMPTS=SELECTION_ATTEMPTS
+backup.survey backup.file_selection PAUSE=RETRY_DELAY_SECONDS Part=SelectedFile Source=DataFolders Survey=BackupFileSet
+backup.survey backup.file_selection TAIL_ATTEMPTS=LOG_END_READ_ATTEMPTS following=logs_replayed_after survey=open_consistent_files
+backup.table backup.repository READERS=PARALLEL_READS
 backup.table legacy.backups of_catalogue read=read_table
-backup.table upkeep.table *
+backup.table upkeep.backup_listing * HEADER=TABLE_HEADER Listed=BackupListing as_json=format_listing_as_json
+backup.table upkeep.backup_listing as_text=format_listing_as_text plan_as_json=format_prune_plan_as_json
+backup.table upkeep.backup_listing plan_as_text=format_prune_plan_as_text
 backup.tasks legacy.backups copies_of copy_over delete_old drill_scheduled due gap_after gap_in_any make_now merge_stream
 backup.tasks legacy.backups own=own_backups own_backups prune_now pruned=prune_now scheduled superseded typed=make_now
-backup.tasks upkeep.copies any_copy copy_is_late
-backup.tasks upkeep.due is_kept
-backup.tasks upkeep.inventory remember was_drilled was_verified
-backup.tasks upkeep.lease T
+backup.tasks upkeep.backup_copies any_copy=count_every_copy copy_is_late=is_copy_overdue
+backup.tasks upkeep.due_checks is_kept=is_termination_stalled
+backup.tasks upkeep.inventory remember=update_age_file was_verified=is_restorable
+backup.tasks upkeep.lease T attempt=try_or_log
 backup.tasks upkeep.tasks *
-backup.turn upkeep.schedule * LOOK=TIMER_PERIOD
-backup.unpacked restore.unpacked *
+backup.turn upkeep.schedule * KEPT_INTERVAL=URGENT_BACKUP_INTERVAL_SECONDS LOOK=TIMER_PERIOD_SECONDS
+backup.turn upkeep.schedule drill_due=seconds_drill_overdue due=seconds_backup_overdue order=rank_members_for_backup
+backup.turn upkeep.schedule refusal=reason_to_wait_for_other_members unverified=is_verification_overdue
+backup.unpacked restore.file_writer * AHEAD=MAX_QUEUED_CHUNKS Files=DataFileWriter Folders=TargetFolders
+backup.unpacked restore.file_writer SYNCED=FSYNC_INTERVAL_BYTES ahead=prefetch_chunks
+backup.verify backup.verify Tell=LogCallback figures=format_size_and_rate
 backup.verify legacy.backups chosen load mark mark_damaged verify
-backups backup.tasks *
+backups legacy.backups copies_of copy_over delete_old drill_scheduled own=own_backups pruned=prune_now scheduled superseded
+backups legacy.backups typed=make_now
 backups legacy.first_release due remember
-cli cli.parser * STATED=RECORDED
-cli legacy.constants LATER
-cli legacy.first_release Ended
-cli.boot_result host.logs look=where_to_look
+backups upkeep.backup_copies any_copy=count_every_copy copy_is_late=is_copy_overdue
+backups upkeep.lease attempt=try_or_log
+backups upkeep.tasks *
+cli cli.parser COMMANDS EXIT_CODES=EXIT_CODES_HELP Parser guarded=run_with_error_handling parse=parse_command_line
+cli cli.parser run=run_command_line
+cli legacy.constants Help LATER STATED=RECORDED
+cli legacy.first_release Ended=EndedBySignal
+cli.boot_result cli.boot_result ending=summarize_boot next_backup=describe_next_backup period=format_period
+cli.boot_result cli.boot_result serving=describe_serving_role
+cli.boot_result host.log_hints look=format_troubleshooting_hint
 cli.boot_result legacy.constants RECOVERY SERVER
-cli.bucket cli.migrate import_
-cli.commands cli.bucket BESIDE_A_SERVER backup backups history import_ prune show verify restore
-cli.commands cli.look config logs plan status version
-cli.commands cli.migrate adopt
-cli.commands cli.repair authority create leave pause reseed resume
-cli.commands cli.services *
-cli.help cli.parser *
-cli.log_search text SECONDS
-cli.parser legacy.constants LATER Help RECORDED function_of
+cli.bucket cli.backup_commands backup backups prune verify
+cli.bucket cli.backup_options BESIDE_A_SERVER=BACKUP_NICENESS
+cli.bucket cli.history_commands history show
+cli.bucket cli.migration_commands import_
+cli.bucket cli.restore_command *
+cli.commands cli.backup_commands backup backups prune verify
+cli.commands cli.backup_options BESIDE_A_SERVER=BACKUP_NICENESS
+cli.commands cli.history_commands history show
+cli.commands cli.inspection_commands config logs plan status version
+cli.commands cli.migration_commands adopt import_
+cli.commands cli.repair_commands authority create leave pause reseed resume
+cli.commands cli.restore_command restore
+cli.commands cli.systemd_commands *
+cli.help cli.parser * EXIT_CODES=EXIT_CODES_HELP
+cli.help legacy.constants Help
+cli.log_search text SECONDS=SECONDS_PER_UNIT
+cli.output cli.json_schema plain=to_json_value
+cli.output cli.node_status_output * FIGURES=SERVER_STATS_COLUMNS Row=TableRow plan=format_plan_text plan_json=format_plan_json
+cli.output cli.node_status_output status=format_status_text status_json=format_status_json why=format_unmatched_rows_text
+cli.output cli.node_status_output why_json=format_unmatched_rows_json
+cli.parser cli.parser EXIT_CODES=EXIT_CODES_HELP REPEATED=COMMANDS_CONTINUED_BY_TIMER guarded=run_with_error_handling
+cli.parser cli.parser parse=parse_command_line run=run_command_line
+cli.parser legacy.constants Help LATER RECORDED function_of
+cli.past cli.history_output * KEPT=UNESCAPED_CONTROL_CHARACTERS SHOWN=MAX_DATA_CHARACTERS Seen=PastZnode
+cli.past cli.history_output history_json=format_history_json rights=format_acl_permissions seen=extract_past_znode
+cli.past cli.history_output show=format_znode_text show_json=format_znode_json
 cli.past legacy.backups history=format_history
-cli_commands cli.commands *
-cli_shared cli.shared *
-clock host.clock *
+cli.past text readable=escape_unprintable
+cli.shared cli.command_support * advice_on_damage=add_advice_to_damage_errors ask=prompt_operator backup_lock=hold_backup_lock
+cli.shared cli.command_support confirm=confirm_with_cluster_name loop=run_loop_under_node_lock
+cli.shared cli.command_support nothing_done=report_nothing_done_on_signal patience_of=lock_timeout_seconds
+cli.shared cli.command_support runs_longer=enable_garbage_collection settings_of=load_command_settings
+cli.shared cli.command_support show_progress=enable_progress_bar speaker=make_logger
+cli.shared cli.command_support stopped_by_signal=install_stop_signal_handlers world=build_world
+cli.status cli.node_status * Due=SecondsUntilDue Figures=ServerStats Next=UpcomingTasks Stream=StreamStatus ask=fetch_server_stats
+cli.status cli.node_status coming=find_upcoming_tasks gather=gather_status streamed=read_stream_status
+cli.watch cli.watch END_OF_LINE=ANSI_CLEAR_LINE REST=ANSI_CLEAR_BELOW TOP=ANSI_CURSOR_HOME repeat=redraw_forever
+cli.watch cli.watch screen=fit_to_screen
+cli_commands cli.backup_commands backup backups prune verify
+cli_commands cli.backup_options BESIDE_A_SERVER=BACKUP_NICENESS
+cli_commands cli.inspection_commands config logs plan status version
+cli_commands cli.migration_commands adopt
+cli_commands cli.repair_commands create leave reseed
+cli_commands cli.restore_command restore
+cli_commands cli.systemd_commands *
+cli_shared cli.command_support * ask=prompt_operator backup_lock=hold_backup_lock confirm=confirm_with_cluster_name
+cli_shared cli.command_support loop=run_loop_under_node_lock nothing_done=report_nothing_done_on_signal
+cli_shared cli.command_support patience_of=lock_timeout_seconds settings_of=load_command_settings
+cli_shared cli.command_support show_progress=enable_progress_bar speaker=make_logger world=build_world
+clock host.clock * BOOT_ID=BOOT_ID_PATH NodeClock=SystemClock
 commands legacy.first_release carry_out follow own_archive
-commands operator.commands *
+commands operator.forced_recovery * abort=abort_intent given_up=describe_data_loss intend=write_intent
+commands operator.forced_recovery name_seed=record_self_as_seed replace=start_new_generation standing=add_abort_advice_to_errors
+commands operator.member_stop WITHDRAWN=INTENT_WITHDRAWN_MESSAGE followed=has_stopped_for_intent following=describe_stop_progress
+commands operator.member_stop missing_members=find_members_not_yet_stopped
+commands operator.member_wakeup acting=build_action_context woken=wake_members
+commands operator.preconditions Refused=CommandRefused known_record=require_record may_serve=explain_why_ensemble_may_serve
+commands operator.preconditions nothing_to_go_on_from=explain_why_node_cannot_reseed under_way=is_already_restoring
 compat legacy.commands *
-documents record.documents *
-ending cli.boot_result *
+documents record.json_fields Field=JsonField HIGHEST_COUNT=MAX_COUNT HIGHEST_ZXID=MAX_ZXID T Wrong=InvalidField
+documents record.json_format * COMMANDS=INTENT_COMMANDS Json=JsonObject record_of_json=record_from_json
+documents record.json_format report_of_json=report_from_json
+ending cli.boot_result * ending=summarize_boot next_backup=describe_next_backup period=format_period serving=describe_serving_role
+ending host.log_hints look=format_troubleshooting_hint
+ending legacy.constants RECOVERY SERVER
+errors errors DONE=EXIT_DONE Damaged=DamagedData Denied=AccessDenied Ended=EndedBySignal FAILED=EXIT_FAILED HALTED=EXIT_HALTED
+errors errors NoRoom=NotEnoughDiskSpace Stale=StaleState USAGE=EXIT_USAGE Unfit=IncompatibleSettings Unsupported=UnsupportedSetup
+errors errors WAITING=EXIT_WAITING if_ended=remaining_work_on_signal
 explain legacy.first_release failing
-explain legacy.policy *
-figures monitoring.figures *
+explain legacy.policy * Condition MEMBER=NODE_IS_MEMBER NO_RECORD=RECORD_IS_ABSENT QUORUM=QUORUM_SERVES
+figures monitoring.metrics_collector * HEALTHY=HEALTHY_OUTCOME IDENTIFIER=SYSLOG_IDENTIFIER JOURNAL=JOURNAL_SOCKET_PATH
+figures monitoring.metrics_collector LATENCIES=LATENCY_METRIC_NAMES NOTICED=DEBUG_PRIORITY Verdict=CycleOutcome
+figures monitoring.metrics_collector measure=collect_metrics write=publish_metrics
+host.blank host.blank BY_CHANCE=FALSE_POSITIVE_SIGNATURES RANDOM=MIN_DISTINCT_BYTES_IN_RANDOM_SECTOR SECTOR=SECTOR_BYTES
+host.blank host.blank START=SAMPLE_BYTES is_blank=is_disk_blank
+host.clock host.clock BOOT_ID=BOOT_ID_PATH NodeClock=SystemClock
+host.localhost host.localhost AGAIN=POLL_INTERVAL_SECONDS LOOPBACK=LOOPBACK_ADDRESSES PIECE=CHUNK_BYTES
+host.localhost host.localhost own_endpoint=read_local_server_endpoint
+host.logs host.log_hints * where_to_look=format_troubleshooting_hint
+host.systemd host.systemd ask_for_time=extend_start_timeout
+host.timers host.timers BACKUP=BACKUP_TIMER DROP_IN=INTERVAL_DROP_IN_PATH INTERVAL=INTERVAL_DROP_IN_TEMPLATE LOGS=LOGS_SERVICE
+host.timers host.timers METRICS=METRICS_SERVICE STREAM=STREAM_SERVICE SYSTEMCTL_SECONDS=SYSTEMCTL_TIMEOUT_SECONDS
+host.timers host.timers UNITS=TIMER_UNITS USUAL=DEFAULT_RECOVER_INTERVAL_SECONDS enable=enable_timers
+host.timers host.timers without_settings=enable_timers_without_settings
 importing migrate *
-importing.given migrate.inputs *
-importing.importing backup.repository MODE=IMPORT
+importing.given migrate.import_files * EXHIBITOR=EXHIBITOR_LOG_PREFIX FIRST_ZXID=FIRST_ZXID_STRUCT GZIP=GZIP_MAGIC
+importing.given migrate.import_files Given=ImportFolders LONGEST_HEADER=MAX_TAR_HEADER_BYTES MOST_FILES=MAX_TAR_MEMBERS
+importing.given migrate.import_files OTHERS=UNSUPPORTED_FORMATS_BY_MAGIC find=locate_or_extract_files names=list_data_file_names
+importing.importing backup.repository MODE=IMPORT_MODE
 importing.importing legacy.backups bring
-importing.importing migrate.importing *
-importing.loading migrate.loading *
-legacy.aws_keys settings.aws_keys *
+importing.importing migrate.backup_import *
+importing.loading migrate.snapshot_conversion * Asked=ImportRequest Loaded=ConvertedSnapshot loaded=convert_to_snapshot
+legacy.aws_keys settings.aws_keys * ACCESS=ACCESS_KEY_SETTING FILE=CREDENTIALS_FILE_TEMPLATE Keys=AccessKeyPair
+legacy.aws_keys settings.aws_keys NAMED=PROFILE_SETTING NAMES=KEY_SETTINGS PROFILE=GENERATED_PROFILE_NAME
+legacy.aws_keys settings.aws_keys READ_BY_OTHERS=GROUP_AND_OTHER_MODE_BITS SECRET=SECRET_KEY_SETTING
+legacy.aws_keys settings.aws_keys forget=delete_credentials_file keep=write_credentials_file path=build_credentials_path
+legacy.aws_keys settings.aws_keys take=extract_access_keys warning=format_access_key_warning
 legacy.names legacy.constants JSON_KEYS
-legacy.names legacy.names RENAMED=TABLE MOVED=TABLE
-light legacy.first_release Facts
-light loop.quick_check *
-lock loop.lock *
+legacy.names legacy.names MOVED=TABLE RENAMED=TABLE
+light legacy.first_release Facts=QuickCheckFacts
+light legacy.loop Command understood
+light loop.quick_check * OTHERS_AUDIT=NON_LEADER_FULL_CHECK_FACTOR doubt=why_full_check_needed
+light loop.quick_check ends_here=is_timer_run_on_healthy_node
+lock loop.lock * Busy=NodeLockBusy PAUSE=RETRY_INTERVAL_SECONDS node_lock=hold_node_lock wanted=is_lock_awaited
 logs monitoring.logs *
 logs.batches legacy.first_release event
-logs.batches monitoring.logs.batches *
-logs.journal monitoring.logs.journal *
-logs.ship monitoring.logs.ship *
-logs.story monitoring.logs.story *
+logs.batches monitoring.logs.batches * CUT=TRUNCATION_SUFFIX Event=LogEvent LARGEST_BATCH=MAX_BATCH_BYTES
+logs.batches monitoring.logs.batches LARGEST_EVENT=MAX_EVENT_BYTES LONGEST_SPAN=MAX_BATCH_SPAN_MS MOST_EVENTS=MAX_BATCH_EVENTS
+logs.batches monitoring.logs.batches OVERHEAD=EVENT_OVERHEAD_BYTES batches=split_into_batches
+logs.journal monitoring.logs.journal * Entry=JournalEntry FIELDS=OUTPUT_FIELDS Journal=JournalReader METRICS=METRICS_STREAM
+logs.journal monitoring.logs.journal OURS=SHIPPED_UNIT_PREFIXES PIECE=CHUNK_BYTES Place=JournalPosition entry_of=parse_entry
+logs.journal monitoring.logs.journal missing=count_missing_entries stream_of=choose_log_stream text_of=decode_field
+logs.ship monitoring.logs.log_shipper * GATHER=BATCH_WINDOW_SECONDS Gathered=CollectedEntries LOOK=STOP_POLL_SECONDS
+logs.ship monitoring.logs.log_shipper Shipper=JournalShipper Stopped=StopCheck Target=LogSink Tell=LogCallback
+logs.ship monitoring.logs.log_shipper keep_place=save_position read_place=load_position
+logs.story aws.session region_of_environment=find_default_region
+logs.story cli.log_search * AGAIN=FOLLOW_POLL_SECONDS Asked=LogQuery LATE=MAX_EVENT_DELAY_MS as_json=format_event_json
+logs.story cli.log_search as_text=format_event_text instant_of=parse_time_to_ms of_options=build_log_query tell=search_events
+logs.story text SECONDS=SECONDS_PER_UNIT
+loop.lock loop.lock Busy=NodeLockBusy PAUSE=RETRY_INTERVAL_SECONDS node_lock=hold_node_lock wanted=is_lock_awaited
+loop.memory loop.node_state * KEPT_OVER_BOOTS=KEYS_KEPT_ACROSS_BOOTS Notes=NodeState
 loop.observe legacy.loop LAST_WITHOUT_BACKUP
-loop.observe loop.observe behind=is_outdated look=find_quorum looks_for_another=needs_second_server who=own_identity
+loop.observe loop.backup_lookup backup_decides=can_backup_affect_decision with_backup=add_backup_if_relevant
+loop.observe loop.fact_gathering * NOBODY=NO_SERVER_STATS Seen=ObservedState damaged_if_deleted=mark_damaged_if_files_deleted
+loop.observe loop.fact_gathering named_in=instance_ids_in_record observe=observe_cluster own_identity=read_instance_identity
+loop.observe loop.fact_gathering serving_unrecorded=describe_unmanaged_server who=read_instance_identity
+loop.observe loop.fact_gathering witnesses=find_cluster_traces
+loop.observe loop.quorum_discovery assemble=build_quorum candidates=candidate_addresses find_quorum look=find_quorum
+loop.observe loop.quorum_discovery of_terminated=addresses_of_terminated_members
+loop.observe loop.report_reading PASSES=MAX_REPORT_LISTINGS is_new=is_missing_from_configuration
+loop.observe loop.report_reading looks_for_another=is_joining_single_voter needs_second_server=is_joining_single_voter
+loop.observe loop.report_reading read_reports=read_needed_reports reporters=reporting_instances_to_describe
+loop.observe loop.report_reading rewritten=instances_with_changed_reports settled_reports=read_reports_until_stable
+loop.observe loop.unknown_facts T learn=read_or_unknown
+loop.observe policy.trust behind=leader_has_outdated_configuration is_outdated=leader_has_outdated_configuration
 loop.pause legacy.loop holding
-loop.pause policy.rules HELD
+loop.pause loop.pause begin=begin_pause current=read_pause_or_cached end=end_pause key_of=pause_key read=read_pause
+loop.pause policy.common_rules HELD=ACTIONS_BLOCKED_BY_PAUSE
 loop.quick_check legacy.loop Command understood
+loop.quick_check loop.quick_check ASK_AGAIN=POLL_INTERVAL_SECONDS ELECTION=ELECTION_WAIT_SECONDS Facts=QuickCheckFacts
+loop.quick_check loop.quick_check OTHERS_AUDIT=NON_LEADER_FULL_CHECK_FACTOR doubt=why_full_check_needed
+loop.quick_check loop.quick_check ends_here=is_timer_run_on_healthy_node until_audit=seconds_until_full_check
 loop.repeat legacy.loop Leaving
-loop.repeat loop.repeat gone=has_left news=without_repeats reported=may_go_on
-loop.repeat loop.rest *
-loop.repeat policy.shared TAKEN_OUT
-loop.say text instant instant_in_ms of_instant readable
-loop.turn legacy.loop hook_to_keep launching mark_over mended register why_not_started
-loop.turn loop.chores keep_names
-loop.turn loop.hooks KEEP PATIENCE SELDOM
-loop.turn loop.turn ends_at_once=why_not_started look=observe_and_decide settle_light=allow_quick_checks
-loop.turn policy.reports refreshed report_interval
-loop.turn policy.rules STARTS
-metrics monitoring.metrics *
-model model Held=ConditionAge
-monitoring.logs.story aws.session region_of_environment
-monitoring.logs.story cli.log_search *
-notes loop.memory *
-observe loop.observe *
-older_keys settings.aws_keys *
-operator.adopt migrate.adopt * still_there=living_elsewhere take_in=adopt_server take_in_last=adopt_last_copy
-operator.adopt migrate.adopt take_promise_back=end_promise
-operator.adoptable migrate.adoptable *
-operator.commands operator.commands acting=context_for_command followed=has_stopped given_up=what_is_lost
-operator.commands operator.commands nothing_to_go_on_from=why_not_a_seed standing=say_how_to_cancel woken=wake_members
-operator.difference restore.difference *
-operator.first_record restore.first_record *
+loop.repeat loop.backoff GLANCE=POLL_INTERVAL_SECONDS LISTING=BUCKET_POLL_INTERVAL_SECONDS
+loop.repeat loop.backoff LONGEST_GLANCE=MAX_POLL_INTERVAL_SECONDS OFTEN=MAX_IMMEDIATE_REPEATS STARTS=SERVER_START_ACTIONS
+loop.repeat loop.backoff WAITS_FOR_INSTANCES=ROW_AWAITING_INSTANCES WAITS_FOR_REPORTS=ROW_AWAITING_REPORTS
+loop.repeat loop.backoff WAITS_FOR_SEED=ROW_AWAITING_SEED WATCHED_ROWS=ROWS_AWAITING_SERVERS glance=summarize_server_states
+loop.repeat loop.backoff grace=quorum_loss_grace_seconds_left is_rewritten=has_record_changed
+loop.repeat loop.backoff may_go_on=is_cluster_creatable_or_created pause_of=backoff_seconds
+loop.repeat loop.backoff reported=is_cluster_creatable_or_created rest=sleep_between_cycles started=has_started_server
+loop.repeat loop.backoff wait_until=poll_until_changed waits=is_waiting_for_change watch=make_change_detector
+loop.repeat loop.backoff watch_addresses=addresses_to_poll
+loop.repeat loop.cycle_commands * ASK_GROUP=ACTIVITY_LOG_INTERVAL_SECONDS BEFORE_ALL=ROWS_BEFORE_CREATION bootstrap=bootstrap_node
+loop.repeat loop.cycle_commands gave_up=with_timeout_message gone=has_left_ensemble has_left=has_left_ensemble
+loop.repeat loop.cycle_commands leave=leave_and_stop naming_the_missing=make_logger_explaining_missing_instances
+loop.repeat loop.cycle_commands news=make_logger_skipping_redundant_healthy of_the_missing=explain_missing_instances
+loop.repeat loop.cycle_commands recover=recover_node repeat=run_cycles_until wait=wait_for_instances
+loop.repeat loop.cycle_commands with_reason=with_missing_instances_reason without_repeats=make_logger_skipping_redundant_healthy
+loop.repeat policy.row_helpers TAKEN_OUT=LEAVE_COMMAND_REASON
+loop.say loop.cycle_log * REPEAT=REPEAT_INTERVAL_SECONDS Say=DeduplicatingLogger as_json=format_json_line as_text=format_text_line
+loop.say loop.cycle_log mute=redirect_to_devnull
+loop.say text instant=format_time instant_in_ms=format_time_with_ms of_instant=parse_iso_time readable=escape_unprintable
+loop.turn legacy.loop ends_at_once=why_not_started hook_to_keep launching mark_over mended register why_not_started
+loop.turn loop.cycle * IDLE=IDLE_ACTIONS Say=CycleLogger Turn=CycleResult allow_quick_checks=enable_quick_checks
+loop.turn loop.cycle carry_out=run_action_and_housekeeping look=observe_and_decide note=track_decision_conditions plan=plan_cycle
+loop.turn loop.cycle say_nothing=log_nothing settle_light=enable_quick_checks turn=run_cycle
+loop.turn loop.housekeeping_tasks keep_names=update_dns_records
+loop.turn loop.lifecycle_hooks KEEP=HEARTBEAT_INTERVAL_SECONDS PATIENCE=SYSTEMD_TIMEOUT_SECONDS
+loop.turn loop.lifecycle_hooks SELDOM=MAX_HEARTBEAT_INTERVAL_SECONDS deadline=describe_termination_deadline
+loop.turn loop.lifecycle_hooks keep_waiting=extend_lifecycle_hook keeper=make_keep_alive
+loop.turn policy.common_rules STARTS=CRASH_LOOP_START_COUNT
+loop.turn policy.reports refreshed=next_report_state report_interval=report_interval_seconds
+metrics monitoring.metrics * DIMENSION=CLUSTER_DIMENSION INSTANCE=INSTANCE_DIMENSION Metric=MetricDefinition
+metrics monitoring.metrics document=build_emf_document
+model model.ensemble Change=Reconfiguration Data=DiskData HIGHEST_ID=MAX_SERVER_ID Identity=ClusterIdentity SERVING=SERVING_MODES
+model model.ensemble voters_alone=without_observers
+model model.facts Backup=BackupSummary Comparison=CanaryComparison Foreign=ForeignLeader Held=ConditionAge Me=LocalNode
+model model.facts Process=ServerProcess
+model model.stored Archive=QuarantineEntry Holds=ReportedState Record=ClusterRecord Scope=ClusterScope State=GenerationState
+monitoring.figures monitoring.metrics_collector * HEALTHY=HEALTHY_OUTCOME IDENTIFIER=SYSLOG_IDENTIFIER JOURNAL=JOURNAL_SOCKET_PATH
+monitoring.figures monitoring.metrics_collector LATENCIES=LATENCY_METRIC_NAMES NOTICED=DEBUG_PRIORITY
+monitoring.figures monitoring.metrics_collector SUMS=SUM_AND_COUNT_NAME_TEMPLATES Verdict=CycleOutcome
+monitoring.figures monitoring.metrics_collector last=get_latest_metrics_path measure=collect_metrics write=publish_metrics
+monitoring.logs.batches monitoring.logs.batches CUT=TRUNCATION_SUFFIX Event=LogEvent LARGEST_BATCH=MAX_BATCH_BYTES
+monitoring.logs.batches monitoring.logs.batches LARGEST_EVENT=MAX_EVENT_BYTES LONGEST_SPAN=MAX_BATCH_SPAN_MS
+monitoring.logs.batches monitoring.logs.batches MOST_EVENTS=MAX_BATCH_EVENTS OVERHEAD=EVENT_OVERHEAD_BYTES
+monitoring.logs.batches monitoring.logs.batches batches=split_into_batches event=build_log_event not_ahead=clamp_future_timestamps
+monitoring.logs.journal monitoring.logs.journal Entry=JournalEntry FIELDS=OUTPUT_FIELDS INFO=INFO_PRIORITY Journal=JournalReader
+monitoring.logs.journal monitoring.logs.journal KERNEL=KERNEL_STREAM METRICS=METRICS_STREAM NOTICE=NOTICE_PRIORITY
+monitoring.logs.journal monitoring.logs.journal OURS=SHIPPED_UNIT_PREFIXES PIECE=CHUNK_BYTES Place=JournalPosition
+monitoring.logs.journal monitoring.logs.journal SYSTEM=SYSTEM_STREAM WARNING=WARNING_PRIORITY entry_of=parse_entry
+monitoring.logs.journal monitoring.logs.journal missing=count_missing_entries stream_of=choose_log_stream text_of=decode_field
+monitoring.logs.ship monitoring.logs.log_shipper * FIRST_PATIENCE=INITIAL_BACKOFF_SECONDS GATHER=BATCH_WINDOW_SECONDS
+monitoring.logs.ship monitoring.logs.log_shipper Gathered=CollectedEntries LAST_PATIENCE=MAX_BACKOFF_SECONDS
+monitoring.logs.ship monitoring.logs.log_shipper LOOK=STOP_POLL_SECONDS Shipper=JournalShipper Stopped=StopCheck Target=LogSink
+monitoring.logs.ship monitoring.logs.log_shipper Tell=LogCallback keep_place=save_position read_place=load_position
+monitoring.logs.story aws.session region_of_environment=find_default_region
+monitoring.logs.story cli.log_search * AGAIN=FOLLOW_POLL_SECONDS ASIDE=ROUTINE_SERVER_LINE_PATTERN Asked=LogQuery
+monitoring.logs.story cli.log_search LATE=MAX_EVENT_DELAY_MS as_json=format_event_json as_text=format_event_text
+monitoring.logs.story cli.log_search instant_of=parse_time_to_ms of_options=build_log_query tell=search_events
+monitoring.logs.story text SECONDS=SECONDS_PER_UNIT
+monitoring.metrics monitoring.metrics DIMENSION=CLUSTER_DIMENSION INSTANCE=INSTANCE_DIMENSION Metric=MetricDefinition
+monitoring.metrics monitoring.metrics document=build_emf_document
+monitoring.prometheus monitoring.prometheus OLD=MAX_AGE_RECOVER_INTERVALS TIMEOUT=TIMEOUT_SECONDS UNITS=SUFFIX_BY_UNIT
+monitoring.prometheus monitoring.prometheus WRITTEN=TIMESTAMP_METRIC_NAME name_of=to_prometheus_name page=render_metrics_page
+monitoring.prometheus monitoring.prometheus server=create_http_server
+notes loop.node_state * KEPT_OVER_BOOTS=KEYS_KEPT_ACROSS_BOOTS Notes=NodeState
+observe loop.backup_lookup backup_decides=can_backup_affect_decision
+observe loop.fact_gathering * Seen=ObservedState named_in=instance_ids_in_record observe=observe_cluster
+observe loop.fact_gathering serving_unrecorded=describe_unmanaged_server who=read_instance_identity witnesses=find_cluster_traces
+observe loop.quorum_discovery assemble=build_quorum candidates=candidate_addresses look=find_quorum
+observe loop.report_reading looks_for_another=is_joining_single_voter read_reports=read_needed_reports
+observe loop.report_reading reporters=reporting_instances_to_describe
+observe loop.unknown_facts T learn=read_or_unknown
+observe policy.trust behind=leader_has_outdated_configuration
+older_keys settings.aws_keys * FILE=CREDENTIALS_FILE_TEMPLATE Keys=AccessKeyPair NAMED=PROFILE_SETTING NAMES=KEY_SETTINGS
+older_keys settings.aws_keys PROFILE=GENERATED_PROFILE_NAME READ_BY_OTHERS=GROUP_AND_OTHER_MODE_BITS
+older_keys settings.aws_keys forget=delete_credentials_file keep=write_credentials_file path=build_credentials_path
+older_keys settings.aws_keys take=extract_access_keys warning=format_access_key_warning
+operator.adopt migrate.adopt * adopt_last_copy=adopt_sole_survivor adopt_live=adopt_live_member
+operator.adopt migrate.adopt adopt_server=adopt_data_and_server_id adopted_record=create_adoption_record
+operator.adopt migrate.adopt await_service=wait_until_serving claim_adopted=claim_existing_server_id
+operator.adopt migrate.adopt end_promise=withdraw_empty_disk_promise follow_group=move_cluster_to_this_group
+operator.adopt migrate.adopt is_of_record=is_record_for_this_member living_elsewhere=find_live_members_outside_group
+operator.adopt migrate.adopt still_there=find_live_members_outside_group take_in=adopt_data_and_server_id
+operator.adopt migrate.adopt take_in_last=adopt_sole_survivor take_promise_back=withdraw_empty_disk_promise
+operator.adoptable migrate.adoption_checks * OWN_MACHINE=LOCAL_ADDRESSES check=require_adoptable limits_of=fetch_live_conf
+operator.adoptable migrate.adoption_checks of_the_configuration=find_membership_obstacles of_the_others=find_peer_obstacles
+operator.adoptable migrate.adoption_checks of_the_own_file=find_zoo_cfg_obstacles to_write=describe_settings_to_add
+operator.commands operator.forced_recovery * abort=abort_intent carry_out=stop_members_and_become_seed given_up=describe_data_loss
+operator.commands operator.forced_recovery intend=write_intent name_seed=record_self_as_seed replace=start_new_generation
+operator.commands operator.forced_recovery say_how_to_cancel=add_abort_advice_to_errors standing=add_abort_advice_to_errors
+operator.commands operator.forced_recovery what_is_lost=describe_data_loss
+operator.commands operator.member_stop WITHDRAWN=INTENT_WITHDRAWN_MESSAGE follow=wait_for_members_to_stop
+operator.commands operator.member_stop followed=has_stopped_for_intent following=describe_stop_progress
+operator.commands operator.member_stop has_stopped=has_stopped_for_intent have_changed=have_reports_changed
+operator.commands operator.member_stop missing_members=find_members_not_yet_stopped
+operator.commands operator.member_wakeup acting=build_action_context context_for_command=build_action_context wake_members
+operator.commands operator.member_wakeup woken=wake_members
+operator.commands operator.preconditions Refused=CommandRefused expect_no_pause=require_not_paused known_record=require_record
+operator.commands operator.preconditions may_serve=explain_why_ensemble_may_serve
+operator.commands operator.preconditions nothing_to_go_on_from=explain_why_node_cannot_reseed
+operator.commands operator.preconditions own_archive=find_quarantined_data_for_reseed under_way=is_already_restoring
+operator.commands operator.preconditions why_not_a_seed=explain_why_node_cannot_reseed
+operator.difference restore.subtree_diff * AROUND=CHANGE_OVERHEAD_BYTES AROUND_ACL=ACL_OVERHEAD_BYTES Acls=AclChange
+operator.difference restore.subtree_diff Change=ZnodeChange Counter=CounterAdvance Plan=SubtreePlan
+operator.difference restore.subtree_diff SEQUENTIAL=SEQUENTIAL_SUFFIX_PATTERN Tree=ZnodesByPath above=list_ancestors
+operator.difference restore.subtree_diff counters=find_counters_to_advance plan=plan_subtree_restore
+operator.difference restore.subtree_diff transactions=batch_into_transactions
+operator.first_record restore.first_record * begin=create_record_for_restore cluster_id=find_known_cluster_id
+operator.first_record restore.first_record who_has_data=describe_nodes_with_data why_not_now=explain_why_creation_is_blocked
 operator.former_settings legacy.constants SECRET
-operator.former_settings migrate.former_settings *
-operator.restore legacy.backups choose pick whose
-operator.restore legacy.backups Asked Chosen
+operator.former_settings migrate.former_settings * ADMIN=ADMIN_SERVER_PROPERTY COMPRESSION=COMPRESSION_PROPERTY
+operator.former_settings migrate.former_settings Compared=SettingsComparison DEFAULTS=ZOOKEEPER_DEFAULTS
+operator.former_settings migrate.former_settings ELSEWHERE=SEPARATELY_COMPARED_PROPERTIES FEWEST_RETAINED=MIN_RETAINED_SNAPSHOTS
+operator.former_settings migrate.former_settings NOT_READ=IGNORED_IN_ZOO_CFG OF_THE_MEMBERS=MEMBERSHIP_PROPERTIES
+operator.former_settings migrate.former_settings RETAINED=SNAP_RETAIN_PROPERTY TICK=TICK_TIME_SETTING
+operator.former_settings migrate.former_settings as_terraform=format_as_terraform as_toml=format_as_toml compare=compare_settings
+operator.restore legacy.backups Asked=RestoreRequest Chosen=RestorePlan choose pick whose
 operator.restore legacy.constants instant_of
-operator.restore restore.first_record begin cluster_id why_not_now who_has_data going_on=why_not_now held=who_has_data
-operator.restore restore.whole *
+operator.restore restore.execution restore=execute_restore_plan
+operator.restore restore.first_record begin=create_record_for_restore cluster_id=find_known_cluster_id
+operator.restore restore.first_record going_on=explain_why_creation_is_blocked held=describe_nodes_with_data
+operator.restore restore.first_record who_has_data=describe_nodes_with_data why_not_now=explain_why_creation_is_blocked
+operator.restore restore.planning * interrupted=find_interrupted_restore_point passed_over=list_skipped_backups
+operator.restore restore.source_selection foreign=describe_foreign_backup
 operator.restore_path legacy.backups past_of
 operator.restore_path legacy.constants left
-operator.restore_path loop.say printable=readable
-operator.restore_path restore.moment not_yet
-operator.restore_path restore.restore_path *
-operator.restore_path zookeeper.znodes FORBIDDEN
+operator.restore_path restore.subtree_restore * Found=SubtreeComparison LARGEST=MAX_TRANSACTION_BYTES Living=LiveEnsemble
+operator.restore_path restore.subtree_restore PROTECTED=PROTECTED_PATHS Past=PastSubtree SHOWN=MAX_LINES_PER_LIST
+operator.restore_path restore.subtree_restore SPARE=REQUEST_OVERHEAD_BYTES as_json=format_comparison_json
+operator.restore_path restore.subtree_restore as_text=format_comparison checked=validate_path compare=compare_with_past
+operator.restore_path restore.subtree_restore exists=znode_exists history_of=format_history_command is_below=is_in_any_subtree
+operator.restore_path restore.subtree_restore is_part=is_ancestor_or_in_subtree moment_of=describe_restore_point
+operator.restore_path restore.subtree_restore size=format_data_size take_back=revert_acl_changes write=apply_subtree_plan
+operator.restore_path stream.point_in_time not_yet=describe_upload_lag_before
+operator.restore_path text printable=escape_unprintable
+operator.restore_path zookeeper.file_formats.znode_tree FORBIDDEN=ILLEGAL_PATH_CHARACTERS
 operator.subtree legacy.constants COUNTED count_on
-operator.subtree restore.subtree *
-operator.subtree zookeeper.znodes ANYBODY
-policy policy noted=conditions
-policy.alone policy.no_quorum * what_it_ran_on=why_it_may_not_run
-policy.alone policy.pending leads_in_vain cannot_commit
-policy.beginning policy.creating *
-policy.belonging policy.conflicts *
-policy.cluster_view policy.cluster_view held_here=damaged_if_foreign
-policy.cluster_view policy.terms *
-policy.cluster_view policy.trust damaged_if_foreign deleted_beneath
-policy.leader policy.leader duty=next_change kept_here=why_it_stays
-policy.leaving policy.terminating *
-policy.lost policy.majority_lost * outlived=replaced_data
+operator.subtree restore.live_subtree * AT_ONCE=ZNODES_PER_BATCH CREATE=CREATE_OPERATIONS END=MULTI_TERMINATOR HEADER=MULTI_HEADER
+operator.subtree restore.live_subtree MEANWHILE=TRANSIENT_ERRORS Multi=MultiRequest REFUSED=ERROR_RESULT_TYPE
+operator.subtree restore.live_subtree commit=commit_transaction expect_same=require_unchanged read=read_live_subtree
+operator.subtree zookeeper.file_formats.znode_tree ANYBODY=OPEN_ACL
+parallel parallel read=map_in_threads
+policy policy conditions=conditions_to_time decide=decide_by_table noted=conditions_to_time
+policy.alone legacy.policy too_soon_to_tell
+policy.alone policy.no_quorum * joining_is_over=joining_report_is_obsolete lost_beneath=has_unreported_disk_loss
+policy.alone policy.no_quorum promise_is_over=should_withdraw_promise record_lets=record_allows_start
+policy.alone policy.no_quorum runs_in_vain=server_runs_on_unusable_data stuck=is_stuck_without_quorum
+policy.alone policy.no_quorum unknown=describe_unknown_recovery_fact votes=node_is_voter what_it_ran_on=why_server_must_stop
+policy.alone policy.pending_reconfiguration cannot_commit=describe_stalled_reconfiguration
+policy.alone policy.pending_reconfiguration leads_in_vain=leader_cannot_commit_reconfiguration
+policy.beginning policy.cluster_creation * adopting=advise_adoption beside_seed=should_wait_for_seed buildable=can_build_seed_disk
+policy.beginning policy.cluster_creation remains=describe_former_cluster_traces reported_true=own_report_matches_disk
+policy.belonging policy.conflicts * conflict=describe_identity_conflict versions=advise_listing_record_versions
+policy.canary policy.canary about_others=describe_waiting_canary is_compared=is_canary_under_comparison
+policy.canary policy.canary no_longer_wanted=abandon_if_superseded shortcoming=describe_canary_defect
+policy.canary policy.canary still_compared=wait_for_comparison
+policy.cluster_view policy.terms ACCEPTED=SOURCE_ACCEPTED_DATA_LOSS ADOPTED=SOURCE_ADOPTED ALONE=CONDITION_AWAITING_SECOND_JOINER
+policy.cluster_view policy.terms NO_QUORUM=CONDITION_NO_QUORUM REGISTERED=ACTIVE_LIFECYCLE_STATES
+policy.cluster_view policy.terms SILENT=CONDITION_SERVER_NOT_SERVING TOO_FEW=CONDITION_PREFIX_MAJORITY_LOST
+policy.cluster_view policy.terms UNCOUNTED=LIFECYCLE_STATES_OUTSIDE_CAPACITY UNSEEN=CONDITION_NO_QUORUM_SEEN
+policy.cluster_view policy.terms absent=unlisted_condition_name id_of=server_id_of majorities_meet=majorities_intersect
+policy.cluster_view policy.terms majority=majority_of rank=election_rank target=voter_count_for_capacity
+policy.cluster_view policy.terms tolerance=failure_tolerance too_few_at=majority_lost_condition_name
+policy.cluster_view policy.terms unclaimed=servers_without_claim
+policy.cluster_view policy.trust damaged_if_foreign=mark_damaged_if_foreign_disk
+policy.cluster_view policy.trust deleted_beneath=describe_files_deleted_while_serving held_here=mark_damaged_if_foreign_disk
+policy.conflicts policy.conflicts commanded=has_operator_intent conflict=describe_identity_conflict
+policy.conflicts policy.conflicts halt_or_obey=halt_or_stop_for_intent versions=advise_listing_record_versions
+policy.creating policy.cluster_creation * adopting=advise_adoption beside_seed=should_wait_for_seed buildable=can_build_seed_disk
+policy.creating policy.cluster_creation create=create_cluster halt_record_lost=halt_for_lost_record
+policy.creating policy.cluster_creation incomplete=must_wait_to_create_cluster only_parameter_left=is_only_ssm_marker_left
+policy.creating policy.cluster_creation remains=describe_former_cluster_traces reported_true=own_report_matches_disk
+policy.creating policy.cluster_creation traces=list_former_cluster_traces
+policy.joining policy.joining begin=start_joining enter=add_self_to_ensemble join=decide_join_step
+policy.joining policy.joining older_members=members_unaware_of_observer_group patience_over=should_stop_awaiting_second_joiner
+policy.joining policy.joining runs_as_joiner=server_runs_as_joiner undecided=describe_unknown_join_fact
+policy.joining policy.joining wait_for_fact=wait_for_unknown_join_fact waits_alone=needs_second_joiner
+policy.joining policy.joining what_is_archived=describe_data_to_quarantine
+policy.leader policy.leader_reconfiguration * demotable=choose_voter_to_demote duty=decide_next_reconfiguration
+policy.leader policy.leader_reconfiguration kept_here=describe_delayed_termination next_change=decide_next_reconfiguration
+policy.leader policy.leader_reconfiguration why_it_stays=describe_delayed_termination
+policy.leaving policy.terminating * described=describe_other_member_changes holds_nothing=node_has_no_cluster_data
+policy.leaving policy.terminating joiner=is_not_a_known_voter leave=leave_ensemble place=own_entry_even_if_unadopted
+policy.leaving policy.terminating stands_without_me=plan_removal_keeping_quorum to_zero=terminate_last_member
+policy.leaving policy.terminating way_out=plan_own_removal
+policy.lost legacy.policy standing_still=stopped_by_command
+policy.lost policy.majority_lost * account=describe_last_known_data aged=describe_backup_age
+policy.lost policy.majority_lost backup_is_ahead=backup_is_newer_than_survivors besides=describe_non_voter_reports
+policy.lost policy.majority_lost copied=newest_backup_covers in_archive=describe_newest_quarantined_data
+policy.lost policy.majority_lost left_stopped=advise_on_unmanaged_server outlived=list_replaced_generation_data
+policy.lost policy.majority_lost silent=instances_without_valid_report standing=describe_backup_versus_survivors
+policy.lost policy.majority_lost who_is_lost=describe_lost_voters
 policy.majority_lost legacy.policy standing_still=stopped_by_command stopped_by_command
-policy.majority_lost policy.majority_lost account=last_known_data besides=reports_of_others silent=without_valid_report
-policy.majority_lost policy.majority_lost standing=compared_with_members
-policy.newcomer policy.joining *
+policy.majority_lost policy.majority_lost account=describe_last_known_data aged=describe_backup_age
+policy.majority_lost policy.majority_lost backup_is_ahead=backup_is_newer_than_survivors besides=describe_non_voter_reports
+policy.majority_lost policy.majority_lost compared_with_members=describe_backup_versus_survivors copied=newest_backup_covers
+policy.majority_lost policy.majority_lost create_again=create_cluster_again grace=remaining_grace_seconds
+policy.majority_lost policy.majority_lost halt_with_choices=halt_with_recovery_choices in_archive=describe_newest_quarantined_data
+policy.majority_lost policy.majority_lost last_known_data=describe_last_known_data left_stopped=advise_on_unmanaged_server
+policy.majority_lost policy.majority_lost may_restore=may_restore_automatically nothing_was_written=cluster_never_had_data
+policy.majority_lost policy.majority_lost replaced_data=list_replaced_generation_data reports_of_others=describe_non_voter_reports
+policy.majority_lost policy.majority_lost reseed=reseed_from_newest_survivor restore=restore_newest_backup
+policy.majority_lost policy.majority_lost silent=instances_without_valid_report standing=describe_backup_versus_survivors
+policy.majority_lost policy.majority_lost too_early=is_too_early_to_recover who_is_lost=describe_lost_voters
+policy.majority_lost policy.majority_lost without_valid_report=instances_without_valid_report
+policy.member policy.member count_created=mark_created_once_majority_serves idle=is_stopped_or_unadopted
+policy.member policy.member launching=is_waiting_in_launch_hook restore_record=rewrite_missing_record
+policy.member policy.member serve=decide_for_serving_member serves_from_memory=rejoin_for_damaged_disk
+policy.member policy.member serving_member=decide_routine_duty start=start_or_rejoin_member stops_voting=give_up_vote_if_observer
+policy.member policy.member why=describe_whether_known
+policy.names policy.dns_names * Edit=RecordSetChanges edit=plan_dns_changes name_of=server_dns_name
+policy.newcomer policy.joining * begin=start_joining enter=add_self_to_ensemble patience_over=should_stop_awaiting_second_joiner
+policy.newcomer policy.joining runs_as_joiner=server_runs_as_joiner undecided=describe_unknown_join_fact
+policy.newcomer policy.joining waits_alone=needs_second_joiner what_is_archived=describe_data_to_quarantine
 policy.no_quorum legacy.policy too_soon_to_tell
-policy.shared policy.pending may_have_committed pending_is_over without_lost_proposal
-policy.shared policy.shared silence=not_serving_for over=replaced_generation promised_later=why_it_cannot_follow
-policy.shared policy.shared untaken=not_adopted
+policy.no_quorum policy.no_quorum correct_report=correct_report_or_stop joining_is_over=joining_report_is_obsolete
+policy.no_quorum policy.no_quorum lost_beneath=has_unreported_disk_loss promise_is_over=should_withdraw_promise
+policy.no_quorum policy.no_quorum record_lets=record_allows_start report_is_wrong=must_correct_report_or_stop
+policy.no_quorum policy.no_quorum runs_in_vain=server_runs_on_unusable_data stuck=is_stuck_without_quorum
+policy.no_quorum policy.no_quorum unknown=describe_unknown_recovery_fact votes=node_is_voter
+policy.no_quorum policy.no_quorum wait_for_fact=wait_for_unknown_recovery_fact why_it_may_not_run=why_server_must_stop
+policy.pending policy.pending_reconfiguration * cannot_commit=describe_stalled_reconfiguration
+policy.pending policy.pending_reconfiguration leads_in_vain=leader_cannot_commit_reconfiguration
+policy.pending policy.pending_reconfiguration may_have_committed=voter_may_have_committed
+policy.pending policy.pending_reconfiguration pending_is_over=pending_reconfiguration_is_obsolete
+policy.pending policy.pending_reconfiguration without_lost_proposal=set_aside_obsolete_proposal
+policy.shared policy.pending_reconfiguration may_have_committed=voter_may_have_committed
+policy.shared policy.pending_reconfiguration pending_is_over=pending_reconfiguration_is_obsolete
+policy.shared policy.pending_reconfiguration without_lost_proposal=set_aside_obsolete_proposal
+policy.shared policy.row_helpers * TERMINATING=TERMINATING_REASON hung=server_start_has_timed_out lasting=condition_has_lasted
+policy.shared policy.row_helpers not_adopted=find_own_unadopted_server not_serving_for=seconds_without_serving
+policy.shared policy.row_helpers over=describe_replaced_generation promised_later=describe_epoch_conflict
+policy.shared policy.row_helpers replaced_generation=describe_replaced_generation say=make_decision
+policy.shared policy.row_helpers silence=seconds_without_serving to_be_adopted=wait_for_adoption untaken=find_own_unadopted_server
+policy.shared policy.row_helpers why_it_cannot_follow=describe_epoch_conflict
+policy.survivors policy.ranking Holding=DataCopy
+policy.survivors policy.survivor_view * Survivors=SurvivorView
+policy.table policy.table Awaits=AwaitedEvent MEMBER=NODE_IS_MEMBER NO_RECORD=RECORD_IS_ABSENT QUORUM=QUORUM_SERVES
+policy.table policy.table When=RowConditions awaiting=row_numbers_awaiting failing=first_failed_condition_of_row
+policy.table policy.table why_not=failed_conditions_above_row
+policy.terminating policy.terminating can_go=termination_may_continue described=describe_other_member_changes
+policy.terminating policy.terminating go=decide_termination_step holds_nothing=node_has_no_cluster_data
+policy.terminating policy.terminating joiner=is_not_a_known_voter leave=leave_ensemble place=own_entry_even_if_unadopted
+policy.terminating policy.terminating stands_without_me=plan_removal_keeping_quorum to_zero=terminate_last_member
+policy.terminating policy.terminating way_out=plan_own_removal
 policy.terms legacy.policy PARAMETER
-reconcile legacy.first_release Turn hook_to_keep mended refreshed settle_light
-reconcile loop.turn * silence=say_nothing
-record record.store *
-record.documents record.fields HIGHEST_ZXID
-render cli.output *
+policy.terms policy.terms ACCEPTED=SOURCE_ACCEPTED_DATA_LOSS ADOPTED=SOURCE_ADOPTED ALONE=CONDITION_AWAITING_SECOND_JOINER
+policy.terms policy.terms AS_GOOD=CONDITION_CANARY_HEALTHY NO_QUORUM=CONDITION_NO_QUORUM REGISTERED=ACTIVE_LIFECYCLE_STATES
+policy.terms policy.terms SILENT=CONDITION_SERVER_NOT_SERVING TOO_FEW=CONDITION_PREFIX_MAJORITY_LOST
+policy.terms policy.terms UNCOUNTED=LIFECYCLE_STATES_OUTSIDE_CAPACITY UNSEEN=CONDITION_NO_QUORUM_SEEN
+policy.terms policy.terms absent=unlisted_condition_name id_of=server_id_of in_service=launch_templates_in_service
+policy.terms policy.terms majorities_meet=majorities_intersect majority=majority_of rank=election_rank
+policy.terms policy.terms target=voter_count_for_capacity tolerance=failure_tolerance too_few_at=majority_lost_condition_name
+policy.terms policy.terms unclaimed=servers_without_claim
+reconcile legacy.first_release Turn=CycleResult hook_to_keep mended refreshed settle_light
+reconcile legacy.loop ends_at_once=why_not_started mark_over register
+reconcile loop.cycle * Say=CycleLogger carry_out=run_action_and_housekeeping look=observe_and_decide
+reconcile loop.cycle note=track_decision_conditions plan=plan_cycle silence=log_nothing turn=run_cycle
+reconcile loop.lifecycle_hooks KEEP=HEARTBEAT_INTERVAL_SECONDS PATIENCE=SYSTEMD_TIMEOUT_SECONDS keep_waiting=extend_lifecycle_hook
+reconcile loop.lifecycle_hooks keeper=make_keep_alive
+reconcile policy.common_rules STARTS=CRASH_LOOP_START_COUNT
+record record.store READERS=MAX_PARALLEL_READS create=create_record list_reports read=read_record read_dated=read_record_with_date
+record record.store read_report read_reports record_key replace=replace_record report_etags=list_report_etags report_key
+record record.store write_report
+record.documents record.json_fields Field=JsonField HIGHEST_COUNT=MAX_COUNT HIGHEST_ZXID=MAX_ZXID T Wrong=InvalidField
+record.documents record.json_format * COMMANDS=INTENT_COMMANDS Json=JsonObject WITH_TLS=SCHEMA_WITH_TLS
+record.documents record.json_format record_of_json=record_from_json report_of_json=report_from_json
+record.fields record.json_fields * Field=JsonField HIGHEST_COUNT=MAX_COUNT HIGHEST_ZXID=MAX_ZXID Wrong=InvalidField
+record.store record.store READERS=MAX_PARALLEL_READS create=create_record etag_of=read_record_etag exists=record_exists
+record.store record.store put_own=put_and_confirm read=read_record read_dated=read_record_with_date replace=replace_record
+record.store record.store report_etags=list_report_etags
+render cli.json_schema plain=to_json_value
+render cli.node_status_output * Row=TableRow plan=format_plan_text plan_json=format_plan_json why=format_unmatched_rows_text
+render cli.node_status_output why_json=format_unmatched_rows_json
 render legacy.first_release status status_json
+restores legacy.backups Asked=RestoreRequest Chosen=RestorePlan choose pick
+restores legacy.constants instant_of
 restores legacy.first_release passed_over
-restores operator.restore *
-say loop.say * silence=mute
-settings settings.loading *
-settings.keys settings.forms URL HEAP DOMAIN PREFIX
-settings.problems settings.contradictions PORTS between
-settings_keys settings.keys *
+restores restore.execution restore=execute_restore_plan
+restores restore.first_record begin=create_record_for_restore cluster_id=find_known_cluster_id
+restores restore.first_record going_on=explain_why_creation_is_blocked held=describe_nodes_with_data
+restores restore.planning *
+restores restore.source_selection foreign=describe_foreign_backup
+say loop.cycle_log * REPEAT=REPEAT_INTERVAL_SECONDS Say=DeduplicatingLogger as_json=format_json_line as_text=format_text_line
+say loop.cycle_log silence=redirect_to_devnull
+say text instant=format_time of_instant=parse_iso_time
+settings settings.loading DEFAULT_PATH=DEFAULT_SETTINGS_PATH Loaded=LoadedSettings line_of=find_line_of_key load=load_settings
+settings settings.loading load_with_origins=load_settings_with_origins missing=find_missing_required_keys
+settings.contradictions settings.contradictions PORTS=PORT_SETTINGS between=find_contradictions
+settings.forms settings.string_formats * BUCKET=BUCKET_NAME DOMAIN=DOMAIN_NAME FLAG=JVM_FLAG Form=StringFormat HEAP=HEAP_SIZE
+settings.forms settings.string_formats HOST=HOST_NAME_OR_IP LINE=SINGLE_LINE METADATA=METADATA_ENDPOINT MODE=BACKUP_MODE
+settings.forms settings.string_formats NAME=CLUSTER_NAME NO_BUCKET=OPTIONAL_BUCKET NO_DOMAIN=OPTIONAL_DOMAIN
+settings.forms settings.string_formats NO_HEAP=OPTIONAL_HEAP_SIZE NO_PATH=OPTIONAL_PATH NO_PREFIX=OPTIONAL_PREFIX
+settings.forms settings.string_formats NO_PROXY=OPTIONAL_PROXY NO_URL=OPTIONAL_URL NO_WORD=OPTIONAL_WORD PATH=ABSOLUTE_PATH
+settings.forms settings.string_formats PREFIX=KEY_PREFIX SERVICE=SERVICE_MANAGER SSE=SSE_ALGORITHM SWITCH=ON_OR_OFF TLS=TLS_MODE
+settings.forms settings.string_formats WORD=SINGLE_WORD
+settings.keys settings.keys EXTRA=EXTRA_PROPERTIES_KEY FLAGS=JVM_FLAGS_KEY Passed=PropertyValue
+settings.keys settings.string_formats BUCKET=BUCKET_NAME DOMAIN=DOMAIN_NAME FLAG=JVM_FLAG Form=StringFormat HEAP=HEAP_SIZE
+settings.keys settings.string_formats HOST=HOST_NAME_OR_IP LINE=SINGLE_LINE METADATA=METADATA_ENDPOINT MODE=BACKUP_MODE
+settings.keys settings.string_formats NAME=CLUSTER_NAME NO_BUCKET=OPTIONAL_BUCKET NO_DOMAIN=OPTIONAL_DOMAIN
+settings.keys settings.string_formats NO_HEAP=OPTIONAL_HEAP_SIZE NO_PATH=OPTIONAL_PATH NO_PREFIX=OPTIONAL_PREFIX
+settings.keys settings.string_formats NO_PROXY=OPTIONAL_PROXY NO_URL=OPTIONAL_URL NO_WORD=OPTIONAL_WORD PATH=ABSOLUTE_PATH
+settings.keys settings.string_formats PREFIX=KEY_PREFIX SERVICE=SERVICE_MANAGER SSE=SSE_ALGORITHM SWITCH=ON_OR_OFF TLS=TLS_MODE
+settings.keys settings.string_formats URL WORD=SINGLE_WORD
+settings.loading settings.loading DEFAULT_PATH=DEFAULT_SETTINGS_PATH Loaded=LoadedSettings line_of=find_line_of_key
+settings.loading settings.loading load=load_settings load_with_origins=load_settings_with_origins
+settings.loading settings.loading missing=find_missing_required_keys
+settings.problems settings.contradictions PORTS=PORT_SETTINGS between=find_contradictions
+settings.problems settings.validation * KEYS_OF_AWS=ACCESS_KEY_ADVICE KINDS=TYPE_DESCRIPTIONS OLDER=ADVICE_BY_LEGACY_KEY
+settings.problems settings.validation PASSWORD=URL_CREDENTIALS_PATTERN WRITTEN=SETTING_BY_MANAGED_PROPERTY
+settings.problems settings.validation in_force=collect_effective_values of_extra=find_extra_property_problems
+settings.problems settings.validation of_flags=find_jvm_flag_problems of_keys=find_key_problems
+settings.problems settings.validation session_timeouts=compute_session_timeout_range written_as=find_managed_property_name
+settings.properties settings.server_properties * DIGESTS=DIGEST_LOGIN_REASON FIXED=FIXED_PROPERTIES
+settings.properties settings.server_properties FOUR_LETTER_WORDS=FOUR_LETTER_WHITELIST_PROPERTY FROM_SETTINGS=SETTING_BY_PROPERTY
+settings.properties settings.server_properties GAP=OBSERVER_LOG_GAP_REASON IN_BOTH=ZOO_CFG_OR_JVM_FLAG_PROPERTIES
+settings.properties settings.server_properties IN_JVM_FLAGS=JVM_FLAG_ONLY_PROPERTIES IN_SERVER_LINES=SERVER_LINE_PROPERTIES
+settings.properties settings.server_properties IN_ZOO_CFG=ZOO_CFG_ONLY_PROPERTIES KNOWN_WORDS=FOUR_LETTER_WORDS_PATTERN
+settings.properties settings.server_properties LOGIN=ENFORCED_LOGIN_REASON MISNAMED=CORRECT_NAME_BY_MISNOMER NO=FALSE_PATTERN
+settings.properties settings.server_properties NOTES=DOCUMENTATION_NOTES REFUSED=UNSAFE_PROPERTIES Refusal=PropertyRestriction
+settings.properties settings.server_properties Row=DocumentationRow TEST=TEST_ONLY_REASON UNLESS_GIVEN=DEFAULT_PROPERTY_VALUES
+settings.properties settings.server_properties YES=TRUE_PATTERN named=find_restriction refused=build_property_restrictions
+settings.properties settings.server_properties refused_as_flags=build_jvm_flag_restrictions rows=build_documentation_rows
+settings.properties settings.server_properties text_of=format_property_value
+settings.secrets settings.redaction * HIDDEN=REDACTED_PLACEHOLDER IS_NAME=SECRET_NAME_PATTERN LOGIN=URL_CREDENTIALS_PATTERN
+settings.secrets settings.redaction NAME=SECRET_WORD_PATTERN VALUE=SECRET_ASSIGNMENT_PATTERN hidden=redact_value
+settings.secrets settings.redaction without=redact_text
+settings_keys settings.keys * EXTRA=EXTRA_PROPERTIES_KEY Passed=PropertyValue
+settings_keys settings.string_formats BUCKET=BUCKET_NAME FLAG=JVM_FLAG Form=StringFormat HEAP=HEAP_SIZE LINE=SINGLE_LINE
+settings_keys settings.string_formats METADATA=METADATA_ENDPOINT MODE=BACKUP_MODE NAME=CLUSTER_NAME PATH=ABSOLUTE_PATH
+settings_keys settings.string_formats PREFIX=KEY_PREFIX SERVICE=SERVICE_MANAGER SSE=SSE_ALGORITHM URL WORD=SINGLE_WORD
 settings_problems legacy.constants COMPRESSION UNBEARABLE VERIFIED WRITTEN_PREFIXES
 settings_problems legacy.first_release of_extra
-settings_problems settings.problems *
-settings_problems settings.properties DIGESTS LOGIN
+settings_problems settings.contradictions between=find_contradictions
+settings_problems settings.server_properties DIGESTS=DIGEST_LOGIN_REASON LOGIN=ENFORCED_LOGIN_REASON
+settings_problems settings.validation * KEYS_OF_AWS=ACCESS_KEY_ADVICE KINDS=TYPE_DESCRIPTIONS OLDER=ADVICE_BY_LEGACY_KEY
+settings_problems settings.validation WRITTEN=SETTING_BY_MANAGED_PROPERTY of_keys=find_key_problems
+settings_problems settings.validation written_as=find_managed_property_name
 stream.history legacy.backups read=read_history
-stream.history restore.history *
+stream.history restore.history_reader * Event=ZnodeEvent History=ZnodeHistory
 stream.keep legacy.backups merge
+stream.keep stream.compaction * LONG=MERGED_SEGMENT_BYTES SETTLED=MERGE_AFTER_SECONDS outdated=find_expired_segment_keys
+stream.keep stream.compaction runs=find_contiguous_spans
 stream.moment legacy.backups earliest find subtree_of znodes_at
-stream.moment restore.moment *
+stream.moment restore.past_znodes *
+stream.moment restore.restore_point_parser point_of=parse_restore_point up_to=parse_inclusive_restore_point
+stream.moment stream.cutoff_search Target=Cutoff target=find_cutoff
+stream.moment stream.point_in_time END=LATEST Moment=RestoreChain Point=RestorePoint behind=describe_upload_lag
+stream.moment stream.point_in_time missing=describe_gap not_yet=describe_upload_lag_before records=read_chain_records
+stream.moment stream.search SETTLED=UPLOAD_GRACE_SECONDS TooEarly=NoBackupBeforeRestorePoint
 stream.reach legacy.backups look of_backups
-stream.reach restore.reach *
+stream.reach restore.stream_continuity * Reach=StreamExtent SILENT=STALE_AFTER_SECONDS reach=compute_stream_extent
+stream.reach stream.search SETTLED=UPLOAD_GRACE_SECONDS
 stream.replay legacy.backups mark_damaged=mark_segments read=read_stream
 stream.replay legacy.constants PIECE Piece as_log
-stream.replay stream.replay Part=Span
-stream.segments backup.place prefix_of=stream_prefix
+stream.replay stream.replay AT_ONCE=PARALLEL_DOWNLOADS DAMAGED=DAMAGED_MARKER_SUFFIX Part=Span
+stream.replay stream.replay records_of=decode_downloaded_segment
+stream.segments backup.backup_location prefix_of=stream_prefix_for
+stream.segments stream.segments FAST=COMPRESSION_LEVEL GZIP=GZIP_WBITS MERGED=MERGED_SERVER_ID MOST=MAX_SEGMENT_TRANSACTIONS
+stream.segments stream.segments NAME=SEGMENT_NAME_PATTERN chain=select_covering_segments key_of=build_segment_key
+stream.segments stream.segments listed=parse_segment_keys pack=encode_segment still_at=find_last_time_current
+stream.segments stream.segments unpack=decode_records
+stream.sent stream.upload_progress * SCHEMA=SCHEMA_VERSION age=read_seconds_since_upload folder=get_progress_folder
+stream.sent stream.upload_progress write=write_progress
+stream.ship stream.log_shipping * AWAIT=SERVER_POLL_SECONDS Bucket=SegmentBucket INTERVAL=FOLLOWER_INTERVAL_SECONDS
+stream.ship stream.log_shipping QUIET=HEARTBEAT_INTERVAL_SECONDS Served=VoterStatus Shipper=LogShipper Tell=LogCallback
+stream.ship stream.log_shipping end_of=find_contiguous_end_zxid look=query_voter_status pause=seconds_until_next_upload
+stream.ship stream.log_shipping run=ship_until_stopped
+stream.tail stream.committed_log * BATCH=BATCH_BYTES Batch=RecordBatch NEVER=AFTER_ALL_ZXIDS Tail=CommittedLogReader
 stream.verify legacy.constants MANY
-stream.verify restore.verify *
-systemd host.systemd *
-timers host.timers *
-tls.folder zookeeper.tls_folder *
-tls.levels model Level
-tls.levels tls.levels WISHES=WANTED_LEVEL of_newcomer=for_new_member
-tls.renewal operator.renewal *
-tls.told tls.status * Told=TlsStatus
-tls.wish settings.tls_properties by_hand
-tls.zoo_cfg settings.tls_properties *
+stream.verify restore.stream_verifier * Verified=StreamSize
+systemd host.systemd * ask_for_time=extend_start_timeout
+timers host.timers * BACKUP=BACKUP_TIMER DROP_IN=INTERVAL_DROP_IN_PATH INTERVAL=INTERVAL_DROP_IN_TEMPLATE LOGS=LOGS_SERVICE
+timers host.timers SYSTEMCTL_SECONDS=SYSTEMCTL_TIMEOUT_SECONDS UNITS=TIMER_UNITS USUAL=DEFAULT_RECOVER_INTERVAL_SECONDS
+timers host.timers enable=enable_timers without_settings=enable_timers_without_settings
+tls.authority tls.authority AUTHORITY_DAYS=CA_VALIDITY_DAYS Authority=CertificateAuthority BACK=CLOCK_SKEW_ALLOWANCE
+tls.authority tls.authority Signed=IssuedCertificate make=create_ca pem_of=certificate_to_pem pem_of_key=private_key_to_pem
+tls.authority tls.authority sign=issue_certificate
+tls.folder zookeeper.config.tls_files * Contents=PemFiles Held=TlsState days=days_until_expiry place=folder_path read=read_state
+tls.folder zookeeper.config.tls_files write=write_files
+tls.levels model.ensemble Level=TlsStage
+tls.levels tls.tls_stages * WANTED_LEVEL=STAGE_BY_TLS_SETTING WISHES=STAGE_BY_TLS_SETTING for_new_member=choose_compatible_stage
+tls.levels tls.tls_stages of_newcomer=choose_compatible_stage speaks=connects_with_tls
+tls.node tls.node_tls * LOCAL=LOOPBACK_NAMES NodeTls=NodeTlsManager load_balancer=build_load_balancer_wildcard_name
+tls.parameters tls.ca_parameters * Authorities=ClusterCas BLOCK=PEM_BLOCK_PATTERN CLIENT=CLIENT_COMMON_NAME
+tls.parameters tls.ca_parameters CLIENTS=CLIENT_CA_PURPOSE LIFE=MEMBER_CERTIFICATE_VALIDITY_SECONDS MEMBERS=MEMBER_CA_PURPOSE
+tls.parameters tls.ca_parameters SPREAD=CA_SIGNING_DELAY_SECONDS bundle=concatenate_ca_certificates
+tls.parameters tls.ca_parameters client_file=issue_client_bundle names=build_parameter_names new=create_cluster_cas
+tls.parameters tls.ca_parameters of_text=parse_cas to_text=serialize_cas
+tls.renewal operator.ca_rotation * KNOWN=SECONDS_UNTIL_CA_IS_TRUSTED Step=RotationStep next_step=plan_next_rotation_step
+tls.renewal operator.ca_rotation renew=advance_ca_rotation
+tls.status tls.status RENEWED=RENEWAL_LEAD_DAYS SPEAKS=STAGE_DESCRIPTIONS is_late=is_renewal_overdue
+tls.told tls.status * RENEWED=RENEWAL_LEAD_DAYS SPEAKS=STAGE_DESCRIPTIONS Told=TlsStatus
+tls.wish settings.tls_properties by_hand=find_manual_tls_properties
+tls.wish tls.stage_selection * named=resolve_tls_setting wished=choose_desired_stage
+tls.zoo_cfg settings.tls_properties * NETTY=NETTY_FACTORY_CLASS WRITTEN=MANAGED_PROPERTY_NAMES X509=X509_PROVIDER_CLASS
+tls.zoo_cfg settings.tls_properties lines=build_properties
 turns legacy.first_release glance rest watch_addresses
-turns loop.repeat * settled=is_healthy
+turns legacy.loop Leaving
+turns loop.backoff GLANCE=POLL_INTERVAL_SECONDS WATCHED_ROWS=ROWS_AWAITING_SERVERS
+turns loop.cycle IDLE=IDLE_ACTIONS
+turns loop.cycle_commands * ASK_GROUP=ACTIVITY_LOG_INTERVAL_SECONDS bootstrap=bootstrap_node gave_up=with_timeout_message
+turns loop.cycle_commands gone=has_left_ensemble leave=leave_and_stop news=make_logger_skipping_redundant_healthy
+turns loop.cycle_commands of_the_missing=explain_missing_instances recover=recover_node repeat=run_cycles_until settled=is_healthy
+turns loop.cycle_commands wait=wait_for_instances
 words policy.cluster_view * Words=ClusterView
-zookeeper.configuration zookeeper.pending kept kept_file next_file proposed
-zookeeper.contents zookeeper.contents Way=LogPart short_of=ends_too_early
-zookeeper.files files *
+words policy.terms ACCEPTED=SOURCE_ACCEPTED_DATA_LOSS ADOPTED=SOURCE_ADOPTED ALONE=CONDITION_AWAITING_SECOND_JOINER
+words policy.terms NO_QUORUM=CONDITION_NO_QUORUM REGISTERED=ACTIVE_LIFECYCLE_STATES SILENT=CONDITION_SERVER_NOT_SERVING
+words policy.terms TOO_FEW=CONDITION_PREFIX_MAJORITY_LOST UNCOUNTED=LIFECYCLE_STATES_OUTSIDE_CAPACITY
+words policy.terms UNSEEN=CONDITION_NO_QUORUM_SEEN absent=unlisted_condition_name id_of=server_id_of
+words policy.terms majorities_meet=majorities_intersect majority=majority_of rank=election_rank target=voter_count_for_capacity
+words policy.terms tolerance=failure_tolerance too_few_at=majority_lost_condition_name unclaimed=servers_without_claim
+words policy.trust held_here=mark_damaged_if_foreign_disk
+world node_protocols Clock DiskApi PLAIN=NO_TLS Peer=ServerStats ServerApi Tls=TlsApi View=ConfigurationAndIdentity
+world world GroupApi=AutoScalingApi HookWait=HookWaitPeriod Listed=ListingEntry Metadata=MetadataApi NO_NAMES=NO_DNS_RECORDS
+world world Names=DnsRecords Store=StateStore Stored=StoredObject
+zookeeper.archives zookeeper.data.quarantine * Archives=Quarantine FULL=DISK_FULL_THRESHOLD_BYTES GIVEN_UP=DELETING_MANIFEST
+zookeeper.archives zookeeper.data.quarantine MANIFEST=COMPLETE_MANIFEST MOVING=MOVING_MANIFEST RETURNED=RETURNED_MANIFEST
+zookeeper.archives zookeeper.data.quarantine RETURNING=RETURNING_MANIFEST
+zookeeper.configuration zookeeper.config.dynamic_config * IP_ADDRESS=IP_ADDRESS_PATTERN POINTER=DYNAMIC_CONFIG_FILE_KEY
+zookeeper.configuration zookeeper.config.dynamic_config UNFINISHED=UNCOMMITTED_FILE_SUFFIXES committed=read_committed
+zookeeper.configuration zookeeper.config.dynamic_config dynamic_file=dynamic_config_path dynamic_names=list_dynamic_file_names
+zookeeper.configuration zookeeper.config.dynamic_config own_id=read_myid own_server=find_local_server_entry
+zookeeper.configuration zookeeper.config.dynamic_config parse=parse_configuration point_to=set_committed_config_path
+zookeeper.configuration zookeeper.config.dynamic_config pointer=read_committed_config_path properties=parse_java_properties
+zookeeper.configuration zookeeper.config.dynamic_config read_file=read_config_file resolved=resolve_host_names
+zookeeper.configuration zookeeper.config.dynamic_config server_line=format_server_line text_of=format_without_version
+zookeeper.configuration zookeeper.config.dynamic_config text_with_version=format_with_version write=write_committed
+zookeeper.configuration zookeeper.config.dynamic_config zoo_cfg=zoo_cfg_path
+zookeeper.configuration zookeeper.config.pending_config kept=read_saved_copy kept_file=saved_copy_path next_file=next_file_path
+zookeeper.configuration zookeeper.config.pending_config proposed=read_next_file
+zookeeper.contents zookeeper.data.folder_contents * ACCEPTED_EPOCH=ACCEPTED_EPOCH_FILE ATTEMPTS=MAX_READ_ATTEMPTS
+zookeeper.contents zookeeper.data.folder_contents CURRENT_EPOCH=CURRENT_EPOCH_FILE Contents=FolderContents
+zookeeper.contents zookeeper.data.folder_contents LogPart=VerifiedLogRange NOTHING=EMPTY_DATABASE_ZXID Reader=DataFolderReader
+zookeeper.contents zookeeper.data.folder_contents Way=VerifiedLogRange ends_too_early=detect_missing_log_end follows=is_next_zxid
+zookeeper.contents zookeeper.data.folder_contents short_of=detect_missing_log_end
+zookeeper.files files * PRIVATE_FILE=PRIVATE_FILE_MODE PRIVATE_FOLDER=PRIVATE_FOLDER_MODE create=create_private_file
+zookeeper.files files listing=list_folder remove=remove_if_exists rename=rename_durably replacing=replace_atomically
+zookeeper.files files room=free_bytes sync_folder=fsync_folder unknown_on_error=os_errors_as_unknown_fact write=write_atomically
+zookeeper.formats zookeeper.file_formats.data_files * DIGEST=DIGEST_STRUCT LAST_ZXID=LAST_ZXID_STRUCT LOG=LOG_PREFIX
+zookeeper.formats zookeeper.file_formats.data_files LOG_BEGIN=LOG_MAGIC_AND_VERSION LOG_HEADER=LOG_HEADER_STRUCT
+zookeeper.formats zookeeper.file_formats.data_files LONGEST=MAX_LENGTH_BYTES Named=DataFile PIECE=CHUNK_BYTES
+zookeeper.formats zookeeper.file_formats.data_files RECORD_END=RECORD_END_BYTE RECORD_HEADER=RECORD_HEADER_STRUCT
+zookeeper.formats zookeeper.file_formats.data_files RECORD_TYPE=RECORD_TYPE_STRUCT RECORD_ZXID=RECORD_ZXID_STRUCT Record=LogEntry
+zookeeper.formats zookeeper.file_formats.data_files SEAL=SEAL_STRUCT SNAPSHOT=SNAPSHOT_PREFIX Snapshot=SnapshotInfo
+zookeeper.formats zookeeper.file_formats.data_files TRANSACTION_AT=TRANSACTION_BODY_OFFSET TYPE_AT=TYPE_OFFSET
+zookeeper.formats zookeeper.file_formats.data_files TooLong=ExceedsJuteMaxBuffer ZEROS=ZERO_CHUNK ZXID_AT=ZXID_OFFSET
+zookeeper.formats zookeeper.file_formats.data_files checksum=compute_snapshot_checksum expect_header=read_and_check_log_header
+zookeeper.formats zookeeper.file_formats.data_files expect_zeros=require_only_zeros_to_end is_sealed=is_snapshot_finished
+zookeeper.formats zookeeper.file_formats.data_files named=list_data_files pack_record=encode_record
+zookeeper.formats zookeeper.file_formats.data_files read_snapshot=verify_snapshot_file read_znodes=read_znode_paths
+zookeeper.formats zookeeper.file_formats.data_files unpacked=open_decompressed verify_snapshot=verify_snapshot_stream
+zookeeper.formats zookeeper.file_formats.data_files zxid_of_name=zxid_from_file_name
 zookeeper.fourletter legacy.constants refused
-zookeeper.metrics settings.metrics_properties *
-zookeeper.service zookeeper.jvm MAIN LOG_FOLDER TLS_FLAGS arguments jars java expect_heap write_arguments
+zookeeper.fourletter zookeeper.config.zoo_cfg WHITELIST=FOUR_LETTER_WHITELIST_LINE
+zookeeper.fourletter zookeeper.protocol.four_letter_words * APART=ALTERNATE_LOOPBACK_ADDRESS MISMATCHES=DIGEST_MISMATCHES_METRIC
+zookeeper.fourletter zookeeper.protocol.four_letter_words NOT_SERVING=NOT_SERVING_TEXT REFUSED=NOT_WHITELISTED_TEXT
+zookeeper.fourletter zookeeper.protocol.four_letter_words REJECTED=REJECTED_CONNECTIONS_METRIC add_mntr=add_leader_metrics
+zookeeper.fourletter zookeeper.protocol.four_letter_words ask=query_server_stats number=metric_value
+zookeeper.generation zookeeper.data.generation_file * Build=SeedBuildJournal Generation=GenerationFile
+zookeeper.generation zookeeper.data.generation_file read_json=read_versioned_json
+zookeeper.jvm zookeeper.process.jvm * MAIN=MAIN_CLASS TLS_FLAGS=TLS_STARTUP_FLAGS arguments=build_arguments
+zookeeper.jvm zookeeper.process.jvm expect_heap=check_heap_flags jars=find_jars java=find_java_executable
+zookeeper.jvm zookeeper.process.jvm write_arguments=write_argument_file
+zookeeper.membership legacy.first_release Session
+zookeeper.membership zookeeper.protocol.client_session CONFIG_NODE=CONFIG_ZNODE IDENTITY_NODE=IDENTITY_ZNODE IDENTITY_SCHEMA
+zookeeper.membership zookeeper.protocol.client_session NOBODYS_NODE=NONEXISTENT_ZNODE PLAIN_TEXT=NO_TLS_OPTIONS
+zookeeper.membership zookeeper.protocol.client_session RECONNECT=RECONNECT_POLICY parse_identity session=open_session
+zookeeper.membership zookeeper.protocol.ensemble_requests * applied=is_change_applied confirm=confirm_quorum_and_identity
+zookeeper.membership zookeeper.protocol.ensemble_requests prove=write_identity_znode reconfigure=reconfigure_ensemble
+zookeeper.membership zookeeper.protocol.ensemble_requests view=read_configuration_and_identity
+zookeeper.metrics settings.metrics_properties * HOST=PROVIDER_HOST PROVIDER=PROMETHEUS_PROVIDER_CLASS
+zookeeper.metrics settings.metrics_properties WRITTEN=MANAGED_PROPERTY_NAMES lines=build_properties own_port=derive_provider_port
+zookeeper.pending zookeeper.config.pending_config * keep=write_saved_copy kept=read_saved_copy kept_file=saved_copy_path
+zookeeper.pending zookeeper.config.pending_config next_file=next_file_path prepare_start=sync_files_before_start
+zookeeper.pending zookeeper.config.pending_config proposed=read_next_file read=read_pending set_aside=set_files_aside
+zookeeper.server zookeeper.server mismatches=digest_mismatch_count
+zookeeper.service zookeeper.process.jvm LOG_FOLDER MAIN=MAIN_CLASS TLS_FLAGS=TLS_STARTUP_FLAGS arguments=build_arguments
+zookeeper.service zookeeper.process.jvm expect_heap=check_heap_flags jars=find_jars java=find_java_executable
+zookeeper.service zookeeper.process.jvm write_arguments=write_argument_file
+zookeeper.service zookeeper.process.server_service * KILL_SECONDS=SIGKILL_WAIT_SECONDS LAUNCH=LAUNCH_SCRIPT
+zookeeper.service zookeeper.process.server_service LAUNCH_SECONDS=PID_FILE_WAIT_SECONDS LOG_BYTES=LOG_ROTATION_BYTES
+zookeeper.service zookeeper.process.server_service LOOK_AGAIN=POLL_INTERVAL_SECONDS Running=RunningProcess
+zookeeper.service zookeeper.process.server_service STOP_SECONDS=SIGTERM_WAIT_SECONDS Service=ServerService
+zookeeper.service zookeeper.process.server_service Supervised=PidFileService of=from_settings
+zookeeper.service zookeeper.process.systemd_service NO_SYSTEMD=NO_SYSTEMD_ADVICE SHOWN=UPTIME_PROPERTIES SINCE=START_TIME_PROPERTY
+zookeeper.service zookeeper.process.systemd_service SYSTEMCTL_SECONDS=SYSTEMCTL_TIMEOUT_SECONDS Systemd=SystemdService
+zookeeper.service zookeeper.process.systemd_service UNIT=ZOOKEEPER_UNIT parse_show=parse_unit_uptime
 zookeeper.sizing legacy.first_release bytes_of
-zookeeper.sizing settings.sizing *
-zookeeper.tree legacy.first_release Effect
-zookeeper.tree zookeeper.snapshot END NODE SESSION
-zookeeper.tree zookeeper.transactions CHECK CREATE CREATE2 CREATE_CONTAINER CREATE_TTL DELETE DELETE_CONTAINER MULTI RECONFIG
-zookeeper.tree zookeeper.transactions SET_DATA DIGEST HEADER INT
+zookeeper.sizing settings.sizing * BASE_TICKS=BASE_INIT_LIMIT_TICKS HEAP_STEP=HEAP_STEP_BYTES LARGEST_HEAP=MAX_HEAP_BYTES
+zookeeper.sizing settings.sizing LEAST_HEAP=INITIAL_HEAP_FLAG_PATTERN MOST=MAX_JUTE_BUFFER_BYTES
+zookeeper.sizing settings.sizing OWN_RECORDS=INTERNAL_RECORD_HEADROOM_BYTES SLOWEST_TRANSFER=MIN_SYNC_BYTES_PER_SECOND
+zookeeper.sizing settings.sizing SMALLEST_HEAP=MIN_HEAP_BYTES available_memory=read_available_memory_bytes
+zookeeper.sizing settings.sizing extra_size=compute_jute_extrasize heap=compute_heap_size init_limit=compute_init_limit
+zookeeper.sizing settings.sizing is_above=is_initial_heap_above_max largest_tree=estimate_max_tree_bytes
+zookeeper.sizing settings.sizing least_limit=compute_min_jute_maxbuffer longest_record=compute_max_record_bytes
+zookeeper.sizing settings.sizing memory_of_machine=read_total_memory_bytes
+zookeeper.snapshot zookeeper.file_formats.snapshot_parser * BEGIN=MAGIC_AND_VERSION BEHIND=ZNODE_TRAILER_STRUCT
+zookeeper.snapshot zookeeper.file_formats.snapshot_parser Content=ParseSummary DIGEST=DIGEST_STRUCT END=END_OF_TREE
+zookeeper.snapshot zookeeper.file_formats.snapshot_parser HEADER=HEADER_STRUCT LAST_ZXID=LAST_ZXID_STRUCT LONGEST=MAX_LENGTH_BYTES
+zookeeper.snapshot zookeeper.file_formats.snapshot_parser NODE=ACL_ID_AND_STAT_BYTES OPEN=OPEN_ACL_ID PIECE=CHUNK_BYTES
+zookeeper.snapshot zookeeper.file_formats.snapshot_parser Pieces=ChunkedReader SEAL=SEAL_STRUCT SESSION=SESSION_BYTES
+zookeeper.snapshot zookeeper.file_formats.snapshot_parser read=verify_and_yield_paths
+zookeeper.transactions zookeeper.file_formats.transactions * CONTAINER=CONTAINER_OWNER CREATES=CREATE_TYPES Change=ZnodeChange
+zookeeper.transactions zookeeper.file_formats.transactions DELETES=DELETE_TYPES DIGEST=TXN_DIGEST_STRUCT Digest=TreeDigest
+zookeeper.transactions zookeeper.file_formats.transactions Effect=TransactionEffect HEAD=TXN_HEADER_STRUCT HEADER=TXN_HEADER_BYTES
+zookeeper.transactions zookeeper.file_formats.transactions Header=TransactionHeader Reader=JuteReader SETS=SET_DATA_TYPES
+zookeeper.transactions zookeeper.file_formats.transactions TTL=TTL_OWNER_FLAG effect_of=decode_effect header_of=decode_header
+zookeeper.transactions zookeeper.file_formats.transactions is_old_close=is_close_session_without_paths
+zookeeper.tree legacy.first_release Effect=TransactionEffect
+zookeeper.tree zookeeper.file_formats.snapshot_parser END=END_OF_TREE NODE=ACL_ID_AND_STAT_BYTES SESSION=SESSION_BYTES
+zookeeper.tree zookeeper.file_formats.transactions CHECK CREATE CREATE2 CREATES=CREATE_TYPES CREATE_CONTAINER CREATE_TTL DELETE
+zookeeper.tree zookeeper.file_formats.transactions DELETES=DELETE_TYPES DELETE_CONTAINER DIGEST=TXN_DIGEST_STRUCT
+zookeeper.tree zookeeper.file_formats.transactions Digest=TreeDigest HEADER=TXN_HEADER_BYTES INT MULTI RECONFIG SET_ACL SET_DATA
+zookeeper.tree zookeeper.file_formats.tree_summary * Obstacle=UnusableSnapshot Tree=TreeSummary WithoutAcls=MissingAclTracker
+zookeeper.tree zookeeper.file_formats.tree_summary of_files=summarize_snapshot_and_logs of_snapshot=summarize_snapshot
+zookeeper.txnlog zookeeper.file_formats.txnlog * BEHIND_A_TEAR=MAX_RECORD_BYTES_AFTER_TEAR BUFFERED=WRITE_BUFFER_BYTES
+zookeeper.txnlog zookeeper.file_formats.txnlog HEAD=RECORD_HEADER_BYTES IN_BUFFER=MAX_RECORDS_IN_WRITE_BUFFER
+zookeeper.txnlog zookeeper.file_formats.txnlog TO_ZXID=RECORD_ZXID_OFFSET Tear=TornRegion Torn=TornLog mend=repair_torn_log
+zookeeper.txnlog zookeeper.file_formats.txnlog read_again=seek_discarding_buffer
+zookeeper.znodes zookeeper.file_formats.znode_tree * ANYBODY=OPEN_ACL FORBIDDEN=ILLEGAL_PATH_CHARACTERS STAT=STAT_STRUCT
+zookeeper.znodes zookeeper.file_formats.znode_tree in_snapshot=read_snapshot_znodes path_of=parse_znode_path
+zookeeper.zoo_cfg zookeeper.config.zoo_cfg * DIGEST=SUPER_DIGEST_KEY LAST_ZXID=SERIALIZE_LAST_ZXID_KEY
+zookeeper.zoo_cfg zookeeper.config.zoo_cfg TREE_DIGESTS=DIGEST_ENABLED_KEY digest_in_place=read_super_digest
+zookeeper.zoo_cfg zookeeper.config.zoo_cfg expect_in_place=check_data_dirs_match_settings is_written=has_static_settings
+zookeeper.zoo_cfg zookeeper.config.zoo_cfg keep=save_copy_of_original passed_on=extra_properties_with_defaults put=write_zoo_cfg
+zookeeper.zoo_cfg zookeeper.config.zoo_cfg render=render_zoo_cfg super_digest=compute_super_digest
 """
 _ENTRIES = [(old, new, name.split("=")) for old, new, *names in map(str.split, TABLE.splitlines()) for name in names]
 MODULES = {old: new for old, new, name in _ENTRIES if name == ["*"]}

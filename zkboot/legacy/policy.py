@@ -1,5 +1,7 @@
 """The policy's table under its former names: for each row the functions `row_N` and `then_N`, and its conditions by number."""
 
+from collections.abc import Callable
+
 from zkboot.model import GenerationState, Observation, Report, Unknown
 from zkboot.policy import table
 from zkboot.policy.cluster_view import ClusterView
@@ -15,13 +17,20 @@ from zkboot.policy.table import (
 )
 from zkboot.policy.terms import CONDITION_NO_QUORUM_SEEN
 
+
+def _with_parameter_w(function: Callable[[ClusterView], object]) -> Callable[[ClusterView], object]:
+    """The cluster view was called `w`."""
+    return lambda w: function(w)  # noqa: PLW0108
+
+
 PARAMETER = "the parameter "
 CONDITIONS = {row.number: row.when for row in ROWS}
 NO_QUORUM: Condition = Condition("no quorum is seen", lambda w: w.observation.quorum is None)
 UNFINISHED, ELSE = (
     row.when[0] for row in (table.ROWS_BY_NUMBER[15], table.ROWS_BY_NUMBER[22]) if isinstance(row.when, RowConditions)
 )
-globals().update({f"row_{row.number}": row.when for row in ROWS} | {f"then_{row.number}": row.then for row in ROWS})
+globals().update({f"row_{row.number}": _with_parameter_w(row.when) for row in ROWS})
+globals().update({f"then_{row.number}": _with_parameter_w(row.then) for row in ROWS})
 
 __all__ = [
     "CONDITIONS",

@@ -18,7 +18,7 @@ class NodeStateFields(TypedDict, total=False):
     """The content of state.json. Other versions of zkboot read it too, so a key keeps its meaning, and unknown keys stay."""
 
     boot: str
-    me: list[Any]  # the fields of `Me`
+    me: list[Any]  # the fields of `LocalNode`
     copied: str  # the instance from which this disk was cloned
     held: dict[str, list[float]]  # when each condition was first found: seconds since boot, and S3's date
     reporters: list[str]  # instances to ask EC2 about

@@ -84,7 +84,10 @@ def run_quick_check(settings: Settings) -> str:
             ).verify_newest(settings.node.data_dir)
     except Exception:
         return ""  # the full check meets the same error and reports it
-    return f"healthy: server {facts.node_state['server_id']} serves as {facts.server_stats.mode} in generation {facts.node_state['created']}"
+    return (
+        f"healthy: server {facts.node_state['server_id']} serves as {facts.server_stats.mode} in generation"
+        f" {facts.node_state['created']}"
+    )
 
 
 def why_full_check_needed(facts: QuickCheckFacts) -> str:

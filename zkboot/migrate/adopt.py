@@ -123,7 +123,8 @@ def _require_adoptable_member(
         )
     if record is None and view.identity is not None:
         raise CommandRefused(
-            f"the ensemble at {member_address} belongs to cluster {view.identity.cluster_id}, whose record is missing: restore it first"
+            f"the ensemble at {member_address} belongs to cluster {view.identity.cluster_id}, whose"
+            " record is missing: restore it first"
         )
     if record is None:
         return view, own_server.id
@@ -137,13 +138,15 @@ def _require_adoptable_member(
     if view.identity is None and not is_early_member and record.source == SOURCE_ADOPTED:
         claimed_instances = ", ".join(sorted(claim.instance_id for claim in record.members.values()))
         raise CommandRefused(
-            f"the ensemble at {member_address} belongs to no cluster yet, and the record of {settings.cluster}, written by "
-            f"{record.seed}, does not contain this node: nothing was done. First adopt a member that it contains: {claimed_instances}"
+            f"the ensemble at {member_address} belongs to no cluster yet, and the record of {settings.cluster},"
+            f" written by {record.seed}, does not contain this node: nothing was done. First adopt a member that it"
+            f" contains: {claimed_instances}"
         )
     if view.identity != identity and not is_early_member:
         raise CommandRefused(
-            f"the ensemble at {member_address} belongs to {view.identity or 'no cluster yet'}, but the record of {settings.cluster} to "
-            f"{identity}: nothing was done. Name a member of the latter with --through, or give this group another cluster name"
+            f"the ensemble at {member_address} belongs to {view.identity or 'no cluster yet'}, but the record of"
+            f" {settings.cluster} to {identity}: nothing was done. Name a member of the latter with --through, or give"
+            " this group another cluster name"
         )
     return view, own_server.id
 
@@ -213,7 +216,8 @@ def wait_until_serving(world: World, settings: Settings) -> None:
     while world.server.inspect_process().mode is Mode.NONE:
         if world.clock.monotonic() >= deadline:
             raise Halted(
-                f"the server was started with the ensemble's configuration, but it does not serve: {format_troubleshooting_hint(settings)}"
+                "the server was started with the ensemble's configuration, but it does not serve:"
+                f" {format_troubleshooting_hint(settings)}"
             )
         world.clock.sleep(settings.timing.turn_pause / 10)
 

@@ -192,7 +192,10 @@ def fetch_live_conf(settings: Settings, member_address: str) -> dict[str, str]:
 
 def describe_settings_to_add(missing: Mapping[str, str], settings_path: str) -> str:
     """Return the text that tells the operator which lines to add, so that limits stay as clients know them."""
-    text = f"Add these lines to {settings_path}. They keep the old server's values; you may write others:\n{former_settings.format_as_toml(missing)}"
+    text = (
+        f"Add these lines to {settings_path}. They keep the old server's values; you may write"
+        f" others:\n{former_settings.format_as_toml(missing)}"
+    )
     if any(name.startswith("zookeeper.") for name in missing):
         text += (
             f"\nIf Terraform makes the next instances, give the module these too:\n{former_settings.format_as_terraform(missing)}"
@@ -204,15 +207,17 @@ def find_membership_obstacles(settings: Settings, members: Configuration) -> Ite
     port = settings.zookeeper.client_port
     if local_servers := [f"server {s.id} is {s.address}" for s in members.servers if s.address in LOCAL_ADDRESSES]:
         yield (
-            f"{', '.join(local_servers)}, which is this machine for every program on it: if its server line has a host name, remove that"
-            " name's line from /etc/hosts; if not, write the private IP address into the line"
+            f"{', '.join(local_servers)}, which is this machine for every program on it: if its server line has a host name,"
+            " remove that name's line from /etc/hosts; if not, write the private IP address into the line"
         )
     if too_high_ids := [str(s.id) for s in members.servers if s.id > MAX_SERVER_ID]:
-        yield f"server ids {', '.join(too_high_ids)} are above {MAX_SERVER_ID}, the highest possible: give these servers lower ids"
+        yield (
+            f"server ids {', '.join(too_high_ids)} are above {MAX_SERVER_ID}, the highest possible: give these servers lower ids"
+        )
     if other_ports := [f"server {s.id} at {s.client_port}" for s in members.servers if s.client_port != port]:
         yield (
-            f"zookeeper.client_port is {port}, but clients are served by {', '.join(other_ports)}: give all servers the same port "
-            "(by reconfig, or in their zoo.cfg) and set it here"
+            f"zookeeper.client_port is {port}, but clients are served by {', '.join(other_ports)}: give all servers the same port"
+            " (by reconfig, or in their zoo.cfg) and set it here"
         )
 
 
@@ -247,9 +252,10 @@ def find_peer_obstacles(
             incompatible_ids.append(str(server.id))
     if incompatible_ids:
         yield (
-            f"server {', '.join(incompatible_ids)} could not run beside one that zkboot has started: write reconfigEnabled=true and "
-            f"{zoo_cfg.FOUR_LETTER_WHITELIST_LINE} into the zoo.cfg of every server, and restart one after the other, the leader last."
-            " Keep your other four-letter words. With these lines a server starts only if its user may write in that folder"
+            f"server {', '.join(incompatible_ids)} could not run beside one that zkboot has started: write"
+            f" reconfigEnabled=true and {zoo_cfg.FOUR_LETTER_WHITELIST_LINE} into the zoo.cfg of every server, and restart one"
+            " after the other, the leader last. Keep your other four-letter words. With these lines a server starts only if"
+            " its user may write in that folder"
         )
 
 

@@ -98,7 +98,8 @@ def compare_settings(
         and zoo_cfg.extra_properties_with_defaults(settings.zookeeper).get(ADMIN_SERVER_PROPERTY) == "false"
     ):
         comparison.change_notices.append(
-            f'the AdminServer is off: "{ADMIN_SERVER_PROPERTY}" = true in [{EXTRA_PROPERTIES_KEY}] keeps it, reachable from this machine only'
+            f'the AdminServer is off: "{ADMIN_SERVER_PROPERTY}" = true in [{EXTRA_PROPERTIES_KEY}] keeps it,'
+            " reachable from this machine only"
         )
     return comparison
 

@@ -120,7 +120,8 @@ def check_for_missing_newest_data(folders: ImportFolders, last_zxid: int) -> Ite
     elif _is_truncated_mid_record(log.path, record.end_offset):
         raise DamagedData(
             f"{log.path} is cut short in the middle of a transaction",
-            f"copy it again. If the original ends there too, drop that transaction in the copy: truncate -s {record.end_offset} FILE",
+            "copy it again. If the original ends there too, drop that transaction in the copy:"
+            f" truncate -s {record.end_offset} FILE",
         )
     if log.zxid <= snapshot.zxid:
         yield (
@@ -130,8 +131,8 @@ def check_for_missing_newest_data(folders: ImportFolders, last_zxid: int) -> Ite
     epoch = (files.read_text(f"{folders.snapshot_dir}/{CURRENT_EPOCH_FILE}") or "").strip()
     if epoch.isdecimal() and int(epoch) > last_zxid >> 32:
         yield (
-            f"{CURRENT_EPOCH_FILE} is {epoch}, but the data ends in epoch {last_zxid >> 32}: if clients wrote after the last election, a"
-            f" log is missing. {DATA_LOG_DIR_HINT}"
+            f"{CURRENT_EPOCH_FILE} is {epoch}, but the data ends in epoch {last_zxid >> 32}: if clients wrote after the last"
+            f" election, a log is missing. {DATA_LOG_DIR_HINT}"
         )
 
 

@@ -45,7 +45,8 @@ def find_data_requirements(tree: Iterable[tuple[str, Znode]], settings: Settings
     server_properties = effective_server_properties(settings.zookeeper)
     if ttl_path and not has_extended_types(settings):
         requirements.setting_changes.append(
-            f"servers would delete znodes with a time to live, such as {ttl_path!r}: set zookeeper.extra.extendedTypesEnabled = true"
+            f"servers would delete znodes with a time to live, such as {ttl_path!r}: set"
+            " zookeeper.extra.extendedTypesEnabled = true"
         )
     if unloadable_path and has_extended_types(settings):
         requirements.setting_changes.append(
@@ -64,7 +65,8 @@ def find_data_requirements(tree: Iterable[tuple[str, Znode]], settings: Settings
     if sasl_path and not has_sasl:
         requirements.setting_changes.append(
             f'ACLs, such as that of {sasl_path!r}, need SASL: set zookeeper.sasl = "on", and put the passwords into the SSM'
-            f' parameter /zkboot/{settings.cluster}/sasl. For Kerberos, add "-D{JAAS_CONFIG_PROPERTY}=FILE" to zookeeper.jvm_flags in their place'
+            f' parameter /zkboot/{settings.cluster}/sasl. For Kerberos, add "-D{JAAS_CONFIG_PROPERTY}=FILE" to'
+            " zookeeper.jvm_flags in their place"
         )
     for scheme, path in schemes.items():
         needed = "certificates with the old subjects" if scheme == "x509" else "the old servers' authProvider in zookeeper.extra"

@@ -202,14 +202,15 @@ def _require_disk_and_memory(folder: str, size: int, heap: int) -> None:
     needed_disk = 2 * size + scratch_server.DISK_HEADROOM_BYTES
     if free < needed_disk:
         raise NotEnoughDiskSpace(
-            f"loading the files needs {format_size(needed_disk)} of disk, {folder} has {format_size(free)} free: nothing was done. Add"
-            " --set node.state_dir=... with a folder on a larger disk"
+            f"loading the files needs {format_size(needed_disk)} of disk, {folder} has {format_size(free)} free: nothing was"
+            " done. Add --set node.state_dir=... with a folder on a larger disk"
         )
     available = sizing.read_available_memory_bytes()
     needed_memory = heap + scratch_server.JVM_OVERHEAD_BYTES
     if available < needed_memory:
         raise UnknownFact(
-            f"loading the files needs {format_size(needed_memory)} of memory, {format_size(available)} are available: nothing was done",
+            f"loading the files needs {format_size(needed_memory)} of memory, {format_size(available)}"
+            " are available: nothing was done",
             "try another node",
         )
 

@@ -44,7 +44,8 @@ def find_start_obstacles(settings: Settings, uid: int | None) -> Iterator[str]:
         SASL_PROVIDER_CLASS in server_properties.values() or server_properties.get("quorum.auth.enableSasl") == "true"
     ):
         yield (
-            f'SASL logins would fail without the JAAS file: add "-D{JAAS_CONFIG_PROPERTY}=FILE" to zookeeper.jvm_flags. If nobody uses SASL,'
+            f'SASL logins would fail without the JAAS file: add "-D{JAAS_CONFIG_PROPERTY}=FILE" to'
+            " zookeeper.jvm_flags. If nobody uses SASL,"
             " remove its lines from zoo.cfg"
         )
     if placeholders := [name for name, value in server_properties.items() if value == PASSWORD_PLACEHOLDER]:
@@ -94,7 +95,10 @@ def _find_classpath_obstacles(settings: Settings, uid: int, server_properties: M
     )
     if result.returncode:
         error_line = result.stderr.strip().partition("\n")[0]
-        yield f"the user {_user_name(uid)} cannot run {home} with {java} ({error_line}): it must be able to read ZooKeeper 3.9 and Java 17"
+        yield (
+            f"the user {_user_name(uid)} cannot run {home} with {java} ({error_line}): it must be able to"
+            " read ZooKeeper 3.9 and Java 17"
+        )
         return
     if parse_zookeeper_version(result.stdout) < MIN_ZOOKEEPER_VERSION:
         yield f"{home} has ZooKeeper {'.'.join(map(str, parse_zookeeper_version(result.stdout)))}: {INSTALL_DISTRIBUTION_HINT}"

@@ -102,7 +102,10 @@ def plan_next_rotation_step(cluster: str, authorities: ClusterCas | None, client
             return RotationStep(
                 None, None, f"not all members know the new CAs yet: run this again after {_format_utc_minute(trusted_at)}"
             )
-        message = f"there is a new file for clients: each must fetch it before {_format_utc_minute(signs_at)}, when members use new certificates"
+        message = (
+            f"there is a new file for clients: each must fetch it before {_format_utc_minute(signs_at)}, "
+            "when members use new certificates"
+        )
         return RotationStep(None, ca_parameters.issue_client_bundle(authorities, now, newest), message)
     old_cas_end = signs_at + ca_parameters.MEMBER_CERTIFICATE_VALIDITY_SECONDS
     if len(authorities.filter_by_purpose(CLIENT_CA_PURPOSE)) > 1 and now < old_cas_end:
@@ -111,7 +114,10 @@ def plan_next_rotation_step(cluster: str, authorities: ClusterCas | None, client
         tuple(ca for purpose in (MEMBER_CA_PURPOSE, CLIENT_CA_PURPOSE) for ca in authorities.list_trusted_cas(purpose, now))
     )
     old_and_new = ClusterCas(trusted.cas + ca_parameters.create_cluster_cas(cluster, now).cas)
-    message = f"there are new CAs, and members use them within an hour: run this again after {_format_utc_minute(now + SECONDS_UNTIL_CA_IS_TRUSTED)}"
+    message = (
+        "there are new CAs, and members use them within an hour: "
+        f"run this again after {_format_utc_minute(now + SECONDS_UNTIL_CA_IS_TRUSTED)}"
+    )
     return RotationStep(ca_parameters.serialize_cas(old_and_new), None, message)
 
 

@@ -67,8 +67,8 @@ def explain_why_ensemble_may_serve(observation: Observation, record: ClusterReco
         return f"it is unknown whether an ensemble of generation {record.generation} serves ({unknown[0]})"
     if not view.majority_is_lost:
         return (
-            f"{len(view.remaining_voters)} of {len(view.newest_known_voters)} voters of generation {record.generation} can still vote "
-            f"({view.describe_servers(view.remaining_voters)}); they may serve without being seen from here"
+            f"{len(view.remaining_voters)} of {len(view.newest_known_voters)} voters of generation {record.generation} can "
+            f"still vote ({view.describe_servers(view.remaining_voters)}); they may serve without being seen from here"
         )
     return f"this node's own server serves, as {observation.server.mode}" if view.is_serving else ""
 

@@ -41,8 +41,8 @@ def begin_rolling_restart(world: World, settings: Settings, confirm: Callable[[s
     view = ClusterView(observation)
     if view.record and view.instances_due_for_restart.intersection(view.record.restart.waiting):
         message = (
-            f"a rolling restart is under way already, with {len(view.instances_due_for_restart)} to restart; no server restarts twice, so if you"
-            " have taken access away since it began, run the command again after its end"
+            f"a rolling restart is under way already, with {len(view.instances_due_for_restart)} to restart; "
+            "no server restarts twice, so if you have taken access away since it began, run the command again after its end"
         )
     else:
         obstacle = rolling_restart.why_no_member_may_restart(view) or pause.read_pause(world.store, settings.cluster)

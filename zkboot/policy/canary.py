@@ -84,5 +84,6 @@ def abandon_if_superseded(view: ClusterView) -> Decision | None:
         return None
     return make_decision(
         Action.ABANDON_LAUNCH,
-        f"{own_instance_id} was the first with a new image or setting, and the group has another one by now: Auto Scaling terminates it",
+        f"{own_instance_id} was the first with a new image or setting, and the group has another one by now: "
+        "Auto Scaling terminates it",
     )

@@ -106,8 +106,8 @@ def create_cluster(view: ClusterView) -> Decision:
     registered_text = ", ".join(i.id for i in view.registered_instances)
     return make_decision(
         Action.CREATE,
-        f"all {len(view.registered_instances)} instances are registered ({registered_text}) and no older ensemble exists: creating "
-        f"cluster {view.observation.cluster}",
+        f"all {len(view.registered_instances)} instances are registered ({registered_text}) and no older ensemble exists: "
+        f"creating cluster {view.observation.cluster}",
     )
 
 

@@ -43,14 +43,15 @@ def describe_identity_conflict(view: ClusterView) -> str:
     if record is not None and disk_identity is not None and disk_identity.generation > record.generation:
         return (
             f"this disk is of generation {disk_identity.generation}, but the record only of generation {record.generation}: an "
-            f"old version of the record was put back. Put back the version that it replaced: {advise_listing_record_versions(view)}"
+            "old version of the record was put back. Put back the version that it replaced: "
+            f"{advise_listing_record_versions(view)}"
         )
     if foreign is not None:
         own_cluster = record or disk_identity
         return (
             f"the leader at {foreign.address} serves cluster {foreign.cluster_id} and has this node's address in its "
-            f"configuration, but this node belongs to {f'cluster {own_cluster.cluster_id}' if own_cluster else 'no cluster'}. Remove this "
-            f"address from the configuration there, or terminate this instance: its replacement has another address"
+            f"configuration, but this node belongs to {f'cluster {own_cluster.cluster_id}' if own_cluster else 'no cluster'}. "
+            "Remove this address from the configuration there, or terminate this instance: its replacement has another address"
         )
     return ""
 

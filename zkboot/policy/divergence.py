@@ -14,13 +14,15 @@ def divergence_warning(view: ClusterView) -> str:
     if has_diverged_from_leader(view):
         return (
             f"server {view.own_server_id} {view.observation.health.symptom}, and either may be right. "
-            f"`zkboot restore --path / --before '1s ago' --dry-run` on {own_instance_id} compares it with the bucket. If that lists znodes "
-            f"that no client has just written, this member is wrong: `aws ec2 terminate-instances --instance-ids {own_instance_id}`"
+            f"`zkboot restore --path / --before '1s ago' --dry-run` on {own_instance_id} compares it with the bucket. "
+            "If that lists znodes that no client has just written, this member is wrong: "
+            f"`aws ec2 terminate-instances --instance-ids {own_instance_id}`"
         )
     if view.observation.disk.mismatch:
         return (
             f"server {view.own_server_id} has loaded a tree that does not match its digests from transaction "
-            f"{view.observation.disk.mismatch:#x} on. Either a write is missing or changed, or the leader of that time computed wrong "
+            f"{view.observation.disk.mismatch:#x} on. Either a write is missing or changed, "
+            "or the leader of that time computed wrong "
             'digests: see "A drill failed, or a tree differs" in the manual. `zkboot restart` ends this warning'
         )
     return ""

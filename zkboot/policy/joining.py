@@ -74,7 +74,8 @@ def decide_join_step(view: ClusterView) -> Decision:
     if needs_second_joiner(view) and not should_stop_awaiting_second_joiner(view):
         return make_decision(
             Action.WAIT,
-            f"waiting: server {view.own_server_id} has all data; a second new server joins with it, so that one voter becomes three",
+            f"waiting: server {view.own_server_id} has all data; a second new server joins with it, "
+            "so that one voter becomes three",
         )
     return add_self_to_ensemble(view)
 

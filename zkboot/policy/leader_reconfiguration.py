@@ -44,7 +44,10 @@ def decide_next_reconfiguration(view: ClusterView) -> Decision:
     if serving >= majority_of(len(voters)) and should_remove_voters(view, failed_voters):
         # EC2 cannot call an instance terminated while its zone is lost. As an observer it can still come back, and leave.
         unresponsive = next(v for v in failed_voters if v not in terminated)
-        text = f"{view.describe_server(unresponsive)} loses its vote: it does not serve, and Auto Scaling is terminating its instance"
+        text = (
+            f"{view.describe_server(unresponsive)} loses its vote: it does not serve, "
+            "and Auto Scaling is terminating its instance"
+        )
         return reconfigure((unresponsive._replace(role=Role.OBSERVER),), (), text)
     staying = [v for v in voters if not view.server_is_terminating(v) and not view.server_is_in_observer_group(v)]
     if len(staying) < view.target_voter_count and view.promotable_spares:

@@ -453,17 +453,31 @@ ROWS = name_rows(
 ROWS_BY_NUMBER = {row.number: row for row in ROWS}
 
 COMMON_RULES = {
-    common_rules.halt_if_cluster_moved: "If the data goes on in another cluster, or this is a rehearsal, halt instead of a reseed or restore.",
+    common_rules.halt_if_cluster_moved: (
+        "If the data goes on in another cluster, or this is a rehearsal, halt instead of a reseed or restore."
+    ),
     common_rules.wait_if_paused: "During a pause, wait instead of starting a server, changing the members or touching the data.",
-    common_rules.back_off_in_crash_loop: "If the server has ended soon after five starts in a row, wait half of `timing.start_limit` for the next.",
-    common_rules.apply_health_symptoms: "A server with a bad pulse is not healthy. Overload, a tree that differs and a full heap are warnings.",
+    common_rules.back_off_in_crash_loop: (
+        "If the server has ended soon after five starts in a row, wait half of `timing.start_limit` for the next."
+    ),
+    common_rules.apply_health_symptoms: (
+        "A server with a bad pulse is not healthy. Overload, a tree that differs and a full heap are warnings."
+    ),
     common_rules.explain_waiting_restart: "A healthy member with a rolling restart ahead says what it waits for.",
     common_rules.reset_replacement_timer: "The time until a replacement begins again after a pause, and after each request.",
-    common_rules.wait_for_dns_expiry: "With DNS records, a member that has left lets its termination continue only after 90 seconds.",
+    common_rules.wait_for_dns_expiry: (
+        "With DNS records, a member that has left lets its termination continue only after 90 seconds."
+    ),
     common_rules.track_wait_duration: "A node notes since when it waits.",
-    operator_advice.add_operator_advice: "A wait names a command after `timing.start_limit`; at once if it is for a stopped instance.",
-    common_rules.extend_lifecycle_hook: "Extend the lifecycle hook if this instance cannot go yet, or is new and has data, restores or is paused.",
-    common_rules.mark_disk_if_generation_replaced: "If the disk's generation was replaced, first note that on the disk: S3 may be away at the next start.",
+    operator_advice.add_operator_advice: (
+        "A wait names a command after `timing.start_limit`; at once if it is for a stopped instance."
+    ),
+    common_rules.extend_lifecycle_hook: (
+        "Extend the lifecycle hook if this instance cannot go yet, or is new and has data, restores or is paused."
+    ),
+    common_rules.mark_disk_if_generation_replaced: (
+        "If the disk's generation was replaced, first note that on the disk: S3 may be away at the next start."
+    ),
 }
 
 

@@ -217,7 +217,10 @@ def find_rollout_blockers(
             if ended_refresh.status != "Successful"
         ]
         group = min(member.group for member in facts.members if member.outdated)
-        refresh = f"aws autoscaling start-instance-refresh --auto-scaling-group-name {group} --preferences {LAUNCH_BEFORE_TERMINATE_PREFERENCES}"
+        refresh = (
+            f"aws autoscaling start-instance-refresh --auto-scaling-group-name {group} --preferences "
+            f"{LAUNCH_BEFORE_TERMINATE_PREFERENCES}"
+        )
         fix = f"correct the cause, then apply again or run `{refresh}`"
         yield ZkbootError(f"{', '.join(outdated)} will not be replaced: {'; '.join(ended) or 'no instance refresh runs'}", fix)
     elif facts.tls_holdouts:

@@ -223,7 +223,10 @@ def describe_moved_warning(buckets: BackupBuckets, cluster_id: str) -> str:
         f"{format_clients_stay_command(marker.successor_cluster_id)}, which restores nothing, and marks the other cluster instead"
     )
     if marker.reason is MoveReason.REHEARSAL:
-        return f"this cluster is {marker}, which was still running. If this is no rehearsal, and the clients stay here, type {stay_advice}"
+        return (
+            f"this cluster is {marker}, which was still running. If this is no rehearsal, and the clients stay here, "
+            f"type {stay_advice}"
+        )
     destination = f"in cluster {marker.successor_cluster_id}" if marker.successor_cluster_id else "elsewhere"
     history_command = (
         f"`zkboot history / --below --since {marker.last_common_zxid + 1:#x} --from {repository.location} --of {cluster_id}`"

@@ -27,7 +27,7 @@ def describe_clone_risks(repository: BackupRepository, settings: Settings, resto
     ):
         subject = f"{len(inaccessible):,} znodes, such as" if len(inaccessible) > 1 else "the znode"
         text += f". Clients of {settings.cluster} cannot read or change {subject} {min(inaccessible)!r}"
-        text += f": the ACLs name certificates of {source_name}. Change them as the super user, see docs/security.md"
+        text += f": the ACLs name certificates of {source_name}. Change them as the super user, see docs/acls.md"
     return text
 
 

@@ -71,7 +71,8 @@ def export_datadir(
     log(f"{folder} is a dataDir up to transaction 0x{last_zxid:x}, from backup {manifest.name}{gap}")
     if largest_record > DEFAULT_JUTE_MAXBUFFER_BYTES:
         log(
-            f"its server and clients need -Djute.maxbuffer={(largest_record // MIB + 1) * MIB}, because of large znodes or transactions"
+            f"its server and clients need -Djute.maxbuffer={(largest_record // MIB + 1) * MIB}, "
+            "because of large znodes or transactions"
         )
     if manifest.extended_types:
         log("its server needs -Dzookeeper.extendedTypesEnabled=true, or it deletes all znodes with a time to live")

@@ -103,8 +103,8 @@ def _drill_with_stream_if_possible(
         log(f"{mismatch}; the backup is drilled again without the stream")
         _drill_once(repository, settings, manifest, node_name, log)
         raise ZkbootError(
-            f"the backup {manifest.name} is good, but the stream after it is not: {mismatch}. If zkboot status names a tree"
-            " that differs, repair that first. Make a new backup, from which the stream continues: zkboot backup"
+            f"the backup {manifest.name} is good, but the stream after it is not: {mismatch}. If zkboot status names a "
+            "tree that differs, repair that first. Make a new backup, from which the stream continues: zkboot backup"
         ) from mismatch
 
 
@@ -167,8 +167,8 @@ def _drill_once(
         for path in lost_acls:
             log(f"lost ACL: {escape_unprintable(path)}")
         raise LostAcls(
-            f"the backup {manifest.name} can be restored, but {len(lost_acls)} znodes have lost their ACLs, so that only the super"
-            f" user can use them: {_format_first_paths(lost_acls)}",
+            f"the backup {manifest.name} can be restored, but {len(lost_acls)} znodes have lost their ACLs, "
+            f"so that only the super user can use them: {_format_first_paths(lost_acls)}",
             "set their ACLs again, as docs/damaged-acls.md describes",
         )
     facts = {
@@ -186,8 +186,8 @@ def _drill_once(
     log(describe_passed_drill(manifest, chain, expected_tree, loaded_tree, timings, age))
     if mismatch_zxid:
         raise DigestMismatch(
-            f"the backup {manifest.name} can be restored, but from transaction 0x{mismatch_zxid:x} on, its tree does not match the"
-            " digests of the ensemble",
+            f"the backup {manifest.name} can be restored, but from transaction 0x{mismatch_zxid:x} on, "
+            "its tree does not match the digests of the ensemble",
             'that can be harmless: see "A drill failed, or a tree differs" in docs/backup-and-recovery.md',
         )
 
@@ -225,8 +225,8 @@ def _start_server_and_check_tree(server: ScratchServer, manifest: Manifest, last
         )
         if findings.mismatched_paths:
             raise DamagedData(
-                f"{manifest.name}: a server that starts from it has other ACLs than its files, for {len(findings.mismatched_paths)} znodes:"
-                f" {_format_first_paths(findings.mismatched_paths)}"
+                f"{manifest.name}: a server that starts from it has other ACLs than its files, "
+                f"for {len(findings.mismatched_paths)} znodes: {_format_first_paths(findings.mismatched_paths)}"
             )
         mismatch_zxid = startup_digest_check.find_mismatch_zxid(server.data_dir, server.data_dir)
         last_digest_matched = (files.read_text(f"{server.data_dir}/{startup_digest_check.TRACE_FILE}") or "").endswith(
@@ -334,6 +334,7 @@ def describe_passed_drill(
         else "no digest confirmed"
     )
     return (
-        f"drilled {manifest.name}: a server started from it{stream_clause} holds {loaded_tree.znode_count} znodes, {digest}; restoring took"
-        f" {format_duration(timings.total_seconds)} ({format_duration(timings.start_seconds)} to start; {format_size_and_rate(manifest, timings.unpack_seconds)}), the data is {format_duration(age_seconds)} old"
+        f"drilled {manifest.name}: a server started from it{stream_clause} holds {loaded_tree.znode_count} znodes, "
+        f"{digest}; restoring took {format_duration(timings.total_seconds)} ({format_duration(timings.start_seconds)} to start; "
+        f"{format_size_and_rate(manifest, timings.unpack_seconds)}), the data is {format_duration(age_seconds)} old"
     )

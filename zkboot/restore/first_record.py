@@ -131,7 +131,7 @@ def find_known_cluster_id(world: World, settings: Settings, identities: list[Clu
     known_ids = {identity.cluster_id for identity in identities} | ({marker_id} if marker_id else set())
     if len(known_ids) > 1:
         raise CommandRefused(
-            f"two clusters have existed here, {' and '.join(sorted(known_ids))}: nothing was done. Remove the reports of one of them "
-            f"under control/{settings.cluster}/reports/, or the parameter {settings.aws.witness}"
+            f"two clusters have existed here, {' and '.join(sorted(known_ids))}: nothing was done. Remove the reports of one of "
+            f"them under control/{settings.cluster}/reports/, or the parameter {settings.aws.witness}"
         )
     return next(iter(known_ids), None)

@@ -66,7 +66,8 @@ def plan_restore(
     has_lossless_proof = chain.last_zxid in lossless_ends and entry.drill_differed_at is None
     if request.planned_move and not has_lossless_proof:
         raise CommandRefused(
-            f"{repository.location} has no proof that cluster {cluster_id} has stopped at 0x{chain.last_zxid:x}: nothing was done",
+            f"{repository.location} has no proof that cluster {cluster_id} has stopped at 0x{chain.last_zxid:x}: "
+            "nothing was done",
             "scale it to zero and wait until all its instances are terminated, or remove --planned-move",
         )
 

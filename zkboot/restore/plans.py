@@ -79,7 +79,10 @@ class RestorePlan(NamedTuple):
                 f"stops every member and goes back to transaction {self.restore_point_description}, {self.source_description}"
             )
         else:
-            action = f"finds no record of the cluster and creates it here at transaction {self.restore_point_description}, from {self.source_description}"
+            action = (
+                f"finds no record of the cluster and creates it here at transaction {self.restore_point_description}, "
+                f"from {self.source_description}"
+            )
         gap = f"Nothing later can be restored, because {self.gap_reason}" if self.gap_reason else ""
         lossless = "Nothing is lost, if that cluster has not been started since it was scaled to zero" if self.lossless else ""
         return ". ".join(filter(None, (action, gap, self.warning, self.advice, lossless)))

@@ -174,8 +174,8 @@ def require_memory_and_disk(settings: Settings, manifest: Manifest, heap_bytes: 
         free = shutil.disk_usage(settings.node.state_dir).free
     if available < heap_bytes + JVM_OVERHEAD_BYTES:
         raise InsufficientResources(
-            f"no drill here: the scratch server needs {format_size(heap_bytes + JVM_OVERHEAD_BYTES)} of memory, {format_size(available)} are available;"
-            f" try another node, or zkboot verify {manifest.name} without --drill"
+            f"no drill here: the scratch server needs {format_size(heap_bytes + JVM_OVERHEAD_BYTES)} of memory, "
+            f"{format_size(available)} are available; try another node, or zkboot verify {manifest.name} without --drill"
         )
     needed = 2 * manifest.uncompressed_bytes + stream_bytes + DISK_HEADROOM_BYTES
     if free < needed:

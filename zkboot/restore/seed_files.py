@@ -117,7 +117,8 @@ def _write_backup(resolved: ResolvedSource, writer: DataFileWriter, log: LogCall
     name = manifest.name
     began = time.monotonic()
     log(
-        f"restoring {name}: an archive of {format_size(manifest.size)}, {format_size(manifest.uncompressed_bytes)} in {len(manifest.files)} files"
+        f"restoring {name}: an archive of {format_size(manifest.size)}, "
+        f"{format_size(manifest.uncompressed_bytes)} in {len(manifest.files)} files"
     )
     snapshot = writer.extract_backup(manifest, resolved.repository.read_tarball(name), "restoring")
     log(
@@ -210,6 +211,6 @@ def describe_disk_shortage(manifest: Manifest, settings: Settings, stream_bytes:
         f"{format_size(size)} in {folder}, where {format_size(files.free_bytes(folder))} are free" for folder, size in needed
     ]
     return (
-        f"the backup {manifest.name} cannot be restored here: it needs {' and '.join(lines)}. The data on the disk is unchanged."
-        f" Enlarge the volume, or delete earlier data from {os.path.dirname(settings.node.data_dir)}/archive"
+        f"the backup {manifest.name} cannot be restored here: it needs {' and '.join(lines)}. The data on the disk is "
+        f"unchanged. Enlarge the volume, or delete earlier data from {os.path.dirname(settings.node.data_dir)}/archive"
     )

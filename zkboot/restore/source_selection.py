@@ -130,7 +130,10 @@ def describe_foreign_backup(manifest: Manifest, cluster: str, own_cluster_id: st
     """Return the message that another cluster's backup needs `--adopt-cluster-id`."""
     origin = f"backup {manifest.name} is of cluster {manifest.cluster} ({manifest.cluster_id})"
     if own_cluster_id is not None:
-        return f"{origin}, but this cluster is {own_cluster_id}: nothing was done. To restore its data here anyway, add --adopt-cluster-id"
+        return (
+            f"{origin}, but this cluster is {own_cluster_id}: nothing was done. To restore its data here anyway, "
+            "add --adopt-cluster-id"
+        )
     return (
         f"{origin}, and no cluster {cluster} has existed here: nothing was done. To create it here from that backup, add "
         "--adopt-cluster-id. If the backup's ensemble still serves elsewhere, the two will have different data from then on"

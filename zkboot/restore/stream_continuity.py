@@ -41,7 +41,10 @@ class StreamExtent(NamedTuple):
     def format_status_line(self) -> str:
         if self.gap_reason:
             return f"{self.gap_reason}: a new backup is due"
-        return f"the stream goes on from the newest verified one to 0x{self.last_zxid:x}, {format_duration(self.age_seconds or 0.0)} ago"
+        return (
+            f"the stream goes on from the newest verified one to 0x{self.last_zxid:x}, "
+            f"{format_duration(self.age_seconds or 0.0)} ago"
+        )
 
 
 def find_extent_after_newest_backup(repository: BackupRepository, listing: Catalogue) -> StreamExtent | None:

@@ -272,7 +272,10 @@ def format_comparison(comparison: SubtreeComparison) -> str:
         if len(paths) > MAX_LINES_PER_LIST:
             lines.append(f"  {action} {len(paths) - MAX_LINES_PER_LIST} more (--json shows all)")
     kept_clause = f"; {len(plan.kept_paths)} came later and stay (--delete-newer deletes them)" if plan.kept_paths else ""
-    counts = f"{len(plan.creations)} to create, {len(plan.data_changes) + len(plan.acl_changes)} to change, {len(plan.deletions)} to delete"
+    counts = (
+        f"{len(plan.creations)} to create, {len(plan.data_changes) + len(plan.acl_changes)} to change, "
+        f"{len(plan.deletions)} to delete"
+    )
     return "\n".join([*lines, *describe_side_effects(plan), f"{counts}{kept_clause}"])
 
 
@@ -285,7 +288,10 @@ def describe_side_effects(plan: SubtreePlan) -> Iterator[str]:
             (counter.past - counter.current) * (LOG_BYTES_PER_INCREMENT + 2 * len(counter.path))
             for counter in plan.counter_advances
         )
-        yield f"Counting on takes {2 * plan.counter_increment_count:,} more writes, about {format_size(log_bytes)} of log (--reuse-numbers leaves it out)."
+        yield (
+            f"Counting on takes {2 * plan.counter_increment_count:,} more writes, "
+            f"about {format_size(log_bytes)} of log (--reuse-numbers leaves it out)."
+        )
 
 
 def format_comparison_json(comparison: SubtreeComparison) -> str:

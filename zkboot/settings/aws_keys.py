@@ -90,8 +90,9 @@ def format_access_key_warning(settings_file: str, state_dir: str) -> str:
         else ""
     )
     return (
-        f"warning: {settings_file} has AWS access keys ({ACCESS_KEY_SETTING}). zkboot keeps them as profile {GENERATED_PROFILE_NAME} in {build_credentials_path(state_dir)}, and uses"
-        f" them only for backups. Better: allow the instance role to use the bucket and remove the keys, or move them into a"
+        f"warning: {settings_file} has AWS access keys ({ACCESS_KEY_SETTING}). zkboot keeps them as profile "
+        f"{GENERATED_PROFILE_NAME} in {build_credentials_path(state_dir)}, and uses them only for backups. Better: "
+        "allow the instance role to use the bucket and remove the keys, or move them into a"
         f" profile in /etc/zkboot/credentials and name it in {PROFILE_SETTING}{permission_warning}"
     )
 

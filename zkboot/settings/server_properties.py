@@ -280,7 +280,9 @@ DOCUMENTATION_NOTES: Mapping[str, str] = {
     "admin.enableServer": "default: false, because /commands/system_properties shows all users of the machine the super digest",
     "connectToLearnerMasterLimit": "default: 10 ticks, because initLimit grows with the data; only from `[zookeeper.extra]`",
     "leader.maxTimeToWaitForEpoch": "default: 2000 ms, because initLimit grows with the data",
-    MAX_NOTIFICATION_INTERVAL_PROPERTY: f"default: 500 ms with `timing.silence_limit`, unless you set {MIN_NOTIFICATION_INTERVAL_PROPERTY}",
+    MAX_NOTIFICATION_INTERVAL_PROPERTY: (
+        f"default: 500 ms with `timing.silence_limit`, unless you set {MIN_NOTIFICATION_INTERVAL_PROPERTY}"
+    ),
     "digest.enabled": "with false, zkboot also writes serializeLastProcessedZxid.enabled=false, so that you can change it back",
     "emulate353TTLNodes": "server ids must then stay below 128 (`ensemble.id_offset`)",
     "extendedTypesEnabled": "server ids must then stay below 255 (`ensemble.id_offset`)",

@@ -47,7 +47,8 @@ def find_restore_chain(
     listing = repository.list_backups()
     if restore_point.timestamp is not None and restore_point.timestamp > listing.listed_at + MAX_CLOCK_SKEW_SECONDS:
         raise UsageError(
-            f"{restore_point.text} is in the future: it is {format_time_with_ms(listing.listed_at)} now, and a time without a zone is UTC",
+            f"{restore_point.text} is in the future: it is {format_time_with_ms(listing.listed_at)} now, "
+            "and a time without a zone is UTC",
             "add your time zone, as in 2026-11-22T10:47+05:30, or write '10m ago'",
         )
 

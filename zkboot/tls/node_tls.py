@@ -263,7 +263,8 @@ class NodeTlsManager(TlsApi):
         if ca_text is None:
             if must_exist or client_text is not None:
                 raise UnknownFact(
-                    f"the parameter {ca_parameter} is missing, which has the CAs: put its value back, or run `zkboot authority renew`"
+                    f"the parameter {ca_parameter} is missing, which has the CAs: put its value back, "
+                    "or run `zkboot authority renew`"
                 )
             self._store.create_secret(
                 ca_parameter, ca_parameters.serialize_cas(ca_parameters.create_cluster_cas(self._settings.cluster, now))

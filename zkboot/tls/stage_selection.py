@@ -44,5 +44,8 @@ def explain_why_tls_is_off(zookeeper: Zookeeper, known_stages: Collection[int]) 
     if zookeeper.tls or choose_desired_stage(zookeeper, known_stages):
         return ""
     if manual_properties := ", ".join(sorted({name for _, name in find_manual_tls_properties(zookeeper)})):
-        return f'zkboot\'s TLS is off, because the settings have {manual_properties}: to use it, remove that and set zookeeper.tls = "on"'
+        return (
+            f"zkboot's TLS is off, because the settings have {manual_properties}: to use it, "
+            'remove that and set zookeeper.tls = "on"'
+        )
     return 'TLS is off, because this ensemble began without it: set zookeeper.tls = "on", or "off" to keep plain text'

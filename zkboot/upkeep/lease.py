@@ -68,7 +68,8 @@ class Lease:
             assert stored is not None
             age = stored.date - stored.modified
             raise LeaseTaken(
-                f"{_parse_holder_and_upload(stored)[0]} is already working on the backups (confirmed {age:.0f} s ago); this node did nothing"
+                f"{_parse_holder_and_upload(stored)[0]} is already working on the backups (confirmed {age:.0f} s ago); "
+                "this node did nothing"
             )
         self.last_upload_key = _parse_holder_and_upload(stored)[1] if stored else ""
         try:

@@ -48,7 +48,7 @@ class Loss(NamedTuple):
     found: str
 
 
-NO_PLAN_CHECK: Switch = [(plan_check, "READS", ("",)), (plan_check, "differences", lambda node, made: ())]
+NO_PLAN_CHECK: Switch = [(plan_check, "READ_ONLY_CALLS", ("",)), (plan_check, "deviations_from_plan", lambda node, made: ())]
 ORIGINAL_REACHABLE: Any = Stream.truncate_at_first_gap
 ORIGINAL_CONFIGURATION_TO_TAKE_OVER: Any = start_configuration.choose_replacement_configuration
 
@@ -81,7 +81,10 @@ def to_the_end_of_an_epoch(self: Stream, parts: Iterable[Span]) -> list[Span]:
 
 BAD_POLICIES: tuple[BadPolicy, ...] = (
     BadPolicy(
-        "wipes its disk when it sees no leader", [(cycle, "observe", wipes_when_alone), *NO_PLAN_CHECK], WRITES_LOST, seen=364
+        "wipes its disk when it sees no leader",
+        [(cycle, "observe_cluster", wipes_when_alone), *NO_PLAN_CHECK],
+        WRITES_LOST,
+        seen=364,
     ),
     BadPolicy("takes whoever does not answer for dead", switches.SILENT_IS_DEAD, TWO_LEADERS, seen=23),
     BadPolicy("knows no generation, nor a promise of one", switches.ANY_GENERATION + switches.NO_PROMISE, TWO_LEADERS, seen=837),
@@ -90,18 +93,21 @@ BAD_POLICIES: tuple[BadPolicy, ...] = (
     ),
     BadPolicy(
         "counts the voters from who is present",
-        patches_in_package(actions, "configuration_to_take_over", voters_that_answer),
+        patches_in_package(actions, "choose_replacement_configuration", voters_that_answer),
         TWO_LEADERS,
         seen=37,
     ),
     BadPolicy(
         "restores a backup without the stream",
-        [(node_backups, "newest_in", node_backups.find_newest_backup_without_stream)],
+        [(node_backups, "find_newest_restorable", node_backups.find_newest_backup_without_stream)],
         WRITES_LOST,
         seen=345,
     ),
     BadPolicy(
-        "reads the stream no further than a new epoch", [(Stream, "reachable", to_the_end_of_an_epoch)], WRITES_LOST, seen=1947
+        "reads the stream no further than a new epoch",
+        [(Stream, "truncate_at_first_gap", to_the_end_of_an_epoch)],
+        WRITES_LOST,
+        seen=1947,
     ),
 )
 

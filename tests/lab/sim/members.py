@@ -172,7 +172,7 @@ class SimulatedServerApi:
     def __init__(self, node: Node) -> None:
         self._node, self._link = node, node.link
 
-    def reconfigure(self, address: str, password: str, change: Reconfiguration, done: object = None) -> Configuration:
+    def reconfigure(self, address: str, password: str, change: Reconfiguration, on_committed: object = None) -> Configuration:
         frozen = self._node.sim.islands
         if not frozen:
             return self._link.reconfigure(address, password, change)

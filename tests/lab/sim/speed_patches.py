@@ -22,7 +22,7 @@ VERIFY_ONE_IN = 64  # one in so many written documents is read as zkboot reads i
 
 
 def read_sequentially(function: Callable[[Any], Any], items: Iterable[Any], at_once: int) -> list[Any]:
-    """A replacement for `parallel.read` that reads one after the other, in the calling thread."""
+    """A replacement for `parallel.map_in_threads` that reads one after the other, in the calling thread."""
     return list(map(function, items))
 
 
@@ -131,19 +131,19 @@ class LastCallCache:
 CACHED_VIEW, CACHED_ETAGS = LastCallCache(ClusterView), LastCallCache(etags_by_instance)
 PATCHES: tuple[tuple[object, str, Any], ...] = (
     (cycle, "observe_and_decide", plan_check.observe_and_record_plan),
-    (parallel, "read", read_sequentially),
-    (records, "_report", stored_report),
-    (records, "report_etags", report_etags),
-    (Settings, "limits", LastCallCache(Settings.build_policy_limits)),
+    (parallel, "map_in_threads", read_sequentially),
+    (records, "_parse_stored_report", stored_report),
+    (records, "list_report_etags", report_etags),
+    (Settings, "build_policy_limits", LastCallCache(Settings.build_policy_limits)),
     (fact_gathering, "ClusterView", CACHED_VIEW),
     (policy, "ClusterView", CACHED_VIEW),
     (cycle, "ClusterView", CACHED_VIEW),
     (cycle_commands, "ClusterView", CACHED_VIEW),
-    (json_format, "_dump", encode_compactly),
+    (json_format, "_dump_document", encode_compactly),
     (json_format, "record_to_json", write_record),
-    (json_format, "record_of_json", read_record),
+    (json_format, "record_from_json", read_record),
     (json_format, "report_to_json", write_report),
-    (json_format, "report_of_json", read_report),
+    (json_format, "report_from_json", read_report),
 )
 make_properties_lock_free(ClusterView)
 

@@ -45,20 +45,20 @@ from zkboot.world import ListingEntry, StoredObject, World
 
 Switch = list[tuple[object, str, Any]]
 ORIGINAL: dict[str, Any] = {
-    "amend_record": state_writes.update_record_with_retry,
-    "claim": state_writes.claim_server_id,
-    "with_me_as_observer": start_configuration.with_self_as_observer,
-    "write_report": state_writes.write_own_report_as_step,
-    "observe": fact_gathering.observe_cluster,
-    "terminated": ClusterView.instance_is_terminated,
-    "refreshed": reports.next_report_state,
-    "valid": ClusterView.instance_has_valid_report,
-    "voters": getattr_static(ClusterView, "voters").func,
-    "prepare_start": NodeDisk.write_server_config,
+    "update_record_with_retry": state_writes.update_record_with_retry,
+    "claim_server_id": state_writes.claim_server_id,
+    "with_self_as_observer": start_configuration.with_self_as_observer,
+    "write_own_report_as_step": state_writes.write_own_report_as_step,
+    "observe_cluster": fact_gathering.observe_cluster,
+    "instance_is_terminated": ClusterView.instance_is_terminated,
+    "next_report_state": reports.next_report_state,
+    "instance_has_valid_report": ClusterView.instance_has_valid_report,
+    "newest_known_voters": getattr_static(ClusterView, "newest_known_voters").func,
+    "write_server_config": NodeDisk.write_server_config,
     "build_joiner": NodeDisk.build_joiner,
-    "to_zero": terminating.terminate_last_member,
-    "record_lets": no_quorum.record_allows_start,
-    "remains": cluster_creation.describe_former_cluster_traces,
+    "terminate_last_member": terminating.terminate_last_member,
+    "record_allows_start": no_quorum.record_allows_start,
+    "describe_former_cluster_traces": cluster_creation.describe_former_cluster_traces,
 }
 
 
@@ -77,15 +77,15 @@ def amending_without(*names: str) -> Switch:
     """Skip the named compare-and-sets of the record."""
 
     def amend(context: ActionContext, change: Callable[[ClusterRecord], ClusterRecord], name: str) -> ClusterRecord:
-        return context.record if name in names else ORIGINAL["amend_record"](context, change, name)
+        return context.record if name in names else ORIGINAL["update_record_with_retry"](context, change, name)
 
-    return patches_in_package(actions, "amend_record", amend)
+    return patches_in_package(actions, "update_record_with_retry", amend)
 
 
 def skip_claim_if_held(context: ActionContext) -> tuple[ClusterRecord, int]:
     """Let an instance that already holds an id skip the claim, even if it has promised an empty disk."""
     held = terms.server_id_of(context.this_instance.instance_id, context.record)
-    return (context.record, held) if held is not None else ORIGINAL["claim"](context)
+    return (context.record, held) if held is not None else ORIGINAL["claim_server_id"](context)
 
 
 def report_joining_after_raise(context: ActionContext) -> str | None:
@@ -100,13 +100,13 @@ def report_joining_after_raise(context: ActionContext) -> str | None:
 def never_report_joining(context: ActionContext, holds: ReportedState) -> Report | None:
     """Never report `joining`."""
     joins = holds is ReportedState.JOINING and context.decision.action in (Action.JOIN, Action.REJOIN)
-    return None if joins else ORIGINAL["write_report"](context, holds)
+    return None if joins else ORIGINAL["write_own_report_as_step"](context, holds)
 
 
 def fenced_or_not(view: ClusterView) -> bool:
     """Start a seed's disk like any other disk while the record cannot be read."""
     unasked = isinstance(view.observation.record, Unknown) and view.observation.disk.identity is not None
-    return unasked or bool(ORIGINAL["record_lets"](view))
+    return unasked or bool(ORIGINAL["record_allows_start"](view))
 
 
 def gone_if_dead_or_empty(view: ClusterView) -> bool:
@@ -116,12 +116,14 @@ def gone_if_dead_or_empty(view: ClusterView) -> bool:
     return promised or view.restore_was_abandoned or (view.record is not None and view.instance_is_terminated(view.record.seed))
 
 
-SEED_OF_ANOTHER_DISK: Switch = [(ClusterView, "seed_gone", property(gone_if_dead_or_empty))]
-NO_FENCE_ON_DISK: Switch = patches_in_package(policy, "record_lets", fenced_or_not)
-JOINED_UNREPORTED: Switch = patches_in_package(actions, "write_report", never_report_joining)
+SEED_OF_ANOTHER_DISK: Switch = [(ClusterView, "seed_cannot_finish", property(gone_if_dead_or_empty))]
+NO_FENCE_ON_DISK: Switch = patches_in_package(policy, "record_allows_start", fenced_or_not)
+JOINED_UNREPORTED: Switch = patches_in_package(actions, "write_own_report_as_step", never_report_joining)
 NO_FENCE = amending_without("fence")
-NO_RAISE = [*amending_without("raise"), *patches_in_package(actions, "claim", skip_claim_if_held)]
-JOINING_AFTER: Switch = [(actions, "EFFECTS", actions.ACTION_HANDLERS | {Action.WITHDRAW_PROMISE: report_joining_after_raise})]
+NO_RAISE = [*amending_without("raise"), *patches_in_package(actions, "claim_server_id", skip_claim_if_held)]
+JOINING_AFTER: Switch = [
+    (actions, "ACTION_HANDLERS", actions.ACTION_HANDLERS | {Action.WITHDRAW_PROMISE: report_joining_after_raise})
+]
 
 
 # --- the order in which the judge reads
@@ -167,16 +169,16 @@ class ReportsSnapshotStore:
 def observe_reports_first(world: World, settings: Settings, notes: NodeState) -> ObservedState:
     reading = ReportsSnapshotStore(world, settings.cluster)
     reading.read()
-    return ORIGINAL["observe"](world._replace(store=reading), settings, notes)
+    return ORIGINAL["observe_cluster"](world._replace(store=reading), settings, notes)
 
 
 def at_any_revision(revision: int) -> str:
     return CONDITION_PREFIX_MAJORITY_LOST
 
 
-REREAD: Switch = patches_in_package(actions, "replace_record", replace_newest_revision)
-FOUND_AT_ANY_REVISION: Switch = patches_in_package(policy, "too_few_at", at_any_revision)
-REPORTS_FIRST: Switch = [(cycle, "observe", observe_reports_first)]
+REREAD: Switch = patches_in_package(actions, "replace_observed_record", replace_newest_revision)
+FOUND_AT_ANY_REVISION: Switch = patches_in_package(policy, "majority_lost_condition_name", at_any_revision)
+REPORTS_FIRST: Switch = [(cycle, "observe_cluster", observe_reports_first)]
 
 
 # --- which reports count
@@ -196,7 +198,7 @@ def valid_by_write_time(view: ClusterView, instance_id: str) -> bool:
     report, since = view.reports.get(instance_id), view.majority_lost_age
     is_own = instance_id == view.observation.me.instance_id
     if report is None or report.holds is ReportedState.STOPPED or is_own:
-        return bool(ORIGINAL["valid"](view, instance_id))
+        return bool(ORIGINAL["instance_has_valid_report"](view, instance_id))
     return is_current(view, report) and since is not None and report.modified > since.since
 
 
@@ -221,7 +223,7 @@ def any_backup(view: ClusterView) -> bool:
 
 
 def without_a_last_backup(view: ClusterView, left: str) -> Decision:
-    return ORIGINAL["to_zero"](view, left)._replace(back_up=False)
+    return ORIGINAL["terminate_last_member"](view, left)._replace(back_up=False)
 
 
 def run_single_cycle(
@@ -231,14 +233,16 @@ def run_single_cycle(
     return cycle.run_cycle(world, settings)
 
 
-NOBODY_AWAITED: Switch = [(forced_recovery, "follow", run_single_cycle)]
-LEADER_UNPROVED: Switch = [(actions, "EFFECTS", actions.ACTION_HANDLERS | {Action.REJOIN: membership_changes.join_ensemble})]
-BACKUP_FIRST: Switch = patches_in_package(policy, "backup_is_ahead", any_backup)
-NO_LAST_BACKUP: Switch = patches_in_package(policy, "to_zero", without_a_last_backup)
+NOBODY_AWAITED: Switch = [(forced_recovery, "wait_for_members_to_stop", run_single_cycle)]
+LEADER_UNPROVED: Switch = [
+    (actions, "ACTION_HANDLERS", actions.ACTION_HANDLERS | {Action.REJOIN: membership_changes.join_ensemble})
+]
+BACKUP_FIRST: Switch = patches_in_package(policy, "backup_is_newer_than_survivors", any_backup)
+NO_LAST_BACKUP: Switch = patches_in_package(policy, "terminate_last_member", without_a_last_backup)
 NO_GRACE: Switch = [(policy, "ROWS", tuple(r._replace(when=without_grace) if r.name == "await_reports" else r for r in ROWS))]
-REPORTS_OF_ANY_AGE: Switch = [(ClusterView, "valid", valid_at_any_age)]
-REPORTS_BY_WRITING: Switch = [(ClusterView, "valid", valid_by_write_time)]
-EMPTY_FRESH: Switch = [(ClusterView, "valid", fresh_even_if_empty)]
+REPORTS_OF_ANY_AGE: Switch = [(ClusterView, "instance_has_valid_report", valid_at_any_age)]
+REPORTS_BY_WRITING: Switch = [(ClusterView, "instance_has_valid_report", valid_by_write_time)]
+EMPTY_FRESH: Switch = [(ClusterView, "instance_has_valid_report", fresh_even_if_empty)]
 
 
 def never(*_: object) -> bool:
@@ -257,16 +261,16 @@ def ended_by_any_fence(view: ClusterView) -> bool:
 
 def released_at_once(context: ActionContext) -> tuple[ClusterRecord, int]:
     """Delete the copy of a joiner's promise before the joiner is set up."""
-    record, server_id = ORIGINAL["claim"](context)
+    record, server_id = ORIGINAL["claim_server_id"](context)
     if context.decision.action in (Action.JOIN, Action.REJOIN):
         local_server.clear_promise_on_disk(context)
     return record, server_id
 
 
-PROMISE_ENDED_BY_ANY_FENCE: Switch = [(ClusterView, "promised", property(ended_by_any_fence))]
-RELEASED_BEFORE_SET_UP: Switch = patches_in_package(actions, "claim", released_at_once)
-NO_PROMISE: Switch = [(ClusterView, "promised", property(never))]
-PROMISE_IN_REPORT_ALONE: Switch = [(ClusterView, "promised", property(promised_by_report))]
+PROMISE_ENDED_BY_ANY_FENCE: Switch = [(ClusterView, "promised_to_stay_stopped", property(ended_by_any_fence))]
+RELEASED_BEFORE_SET_UP: Switch = patches_in_package(actions, "claim_server_id", released_at_once)
+NO_PROMISE: Switch = [(ClusterView, "promised_to_stay_stopped", property(never))]
+PROMISE_IN_REPORT_ALONE: Switch = [(ClusterView, "promised_to_stay_stopped", property(promised_by_report))]
 
 
 # --- which instances are dead, which servers are voters, and which generation the data belongs to
@@ -274,21 +278,21 @@ PROMISE_IN_REPORT_ALONE: Switch = [(ClusterView, "promised", property(promised_b
 
 def dead_unless_seen(view: ClusterView, instance_id: str) -> bool:
     """Count every instance that does not answer as dead."""
-    return (view.observation.quorum is None and instance_id != view.observation.me.instance_id) or ORIGINAL["terminated"](
-        view, instance_id
-    )
+    return (view.observation.quorum is None and instance_id != view.observation.me.instance_id) or ORIGINAL[
+        "instance_is_terminated"
+    ](view, instance_id)
 
 
 def dead_unless_listed(view: ClusterView, instance_id: str) -> bool:
     """Count an instance as dead if a single answer of EC2 does not list it."""
     unlisted = view.group is not None and view.group.lists_me and instance_id not in view.group.instances
-    return (unlisted and instance_id != view.observation.me.instance_id) or ORIGINAL["terminated"](view, instance_id)
+    return (unlisted and instance_id != view.observation.me.instance_id) or ORIGINAL["instance_is_terminated"](view, instance_id)
 
 
 def dead_when_shutting_down(view: ClusterView, instance_id: str) -> bool:
     instance = view.group.instances.get(instance_id) if view.group else None
     shuts_down = instance is not None and instance.state == "shutting-down"
-    return shuts_down or ORIGINAL["terminated"](view, instance_id)
+    return shuts_down or ORIGINAL["instance_is_terminated"](view, instance_id)
 
 
 def dead_however_young(view: ClusterView, instance_id: str) -> bool:
@@ -296,12 +300,12 @@ def dead_however_young(view: ClusterView, instance_id: str) -> bool:
     held = view.observation.condition_ages.get(unlisted_condition_name(instance_id))
     unlisted = view.group is not None and view.group.lists_me and instance_id not in view.group.instances
     lasting = unlisted and held is not None and held.seconds > view.observation.limits.staleness
-    return (lasting and instance_id != view.observation.me.instance_id) or ORIGINAL["terminated"](view, instance_id)
+    return (lasting and instance_id != view.observation.me.instance_id) or ORIGINAL["instance_is_terminated"](view, instance_id)
 
 
 def remains_unwitnessed(view: ClusterView) -> str:
     """Look for the remains of a cluster, but ignore the witnesses of its id."""
-    return str(ORIGINAL["remains"](ClusterView(view.observation._replace(witnesses=()))))
+    return str(ORIGINAL["describe_former_cluster_traces"](ClusterView(view.observation._replace(witnesses=()))))
 
 
 def holder_by_address(view: ClusterView, server: Server) -> str | None:
@@ -313,7 +317,7 @@ def holder_by_address(view: ClusterView, server: Server) -> str | None:
 
 def voters_present(view: ClusterView) -> Any:
     """Return only the voters that are not lost."""
-    return tuple(v for v in ORIGINAL["voters"](view) if not view.voter_is_lost(v))
+    return tuple(v for v in ORIGINAL["newest_known_voters"](view) if not view.voter_is_lost(v))
 
 
 def any_generation(view: ClusterView) -> bool:
@@ -335,7 +339,7 @@ def skip_generation_marker(disk: NodeDisk) -> None:
 
 def forgets_pending(disk: NodeDisk, digest: str | None, aside: bool, znodes: int = 0) -> None:
     """Do not keep the pending configuration, which a start of the server deletes."""
-    ORIGINAL["prepare_start"](disk, digest, aside, znodes)
+    ORIGINAL["write_server_config"](disk, digest, aside, znodes)
     disk._files.kept = None
 
 
@@ -346,7 +350,7 @@ def own_epoch(context: ActionContext) -> int:
 
 def oldest_joiner_configuration(known: Configuration, me: Server) -> Configuration:
     """Give a joiner a configuration that is older than every configuration of its ensemble."""
-    return ORIGINAL["with_me_as_observer"](known, me)._replace(version=0)
+    return ORIGINAL["with_self_as_observer"](known, me)._replace(version=0)
 
 
 def members_living(view: ClusterView) -> Any:
@@ -359,33 +363,33 @@ def damage_not_reported(seen: Observation, view: ClusterView, due: bool) -> Repo
     promised = view.own_report is not None and view.own_report.holds is ReportedState.STOPPED
     if promised and seen.disk.state is DiskState.DAMAGED:
         return None
-    return ORIGINAL["refreshed"](seen, view, due)
+    return ORIGINAL["next_report_state"](seen, view, due)
 
 
-SERVES_ON: Switch = patches_in_package(policy, "serves_from_memory", member.decide_routine_duty)
-ANY_EPOCH: Switch = [(ClusterView, "epoch_ahead", property(never))]
-OLDEST_CONFIGURATION: Switch = patches_in_package(actions, "with_me_as_observer", oldest_joiner_configuration)
-NEWCOMERS_UNKNOWN: Switch = [(ClusterView, "newcomer_at", lambda view, address, there: None)]
-DAMAGE_NOT_REPORTED: Switch = [(reports, "refreshed", damage_not_reported)]
-EMPTY_IN_VAIN: Switch = [(ClusterView, "stopped_with_data", never)]
-MEMBERS_ALONE: Switch = [(ClusterView, "living", property(members_living))]
-SHUTTING_DOWN_IS_DEAD: Switch = [(ClusterView, "terminated", dead_when_shutting_down)]
-SILENT_IS_DEAD: Switch = [(ClusterView, "terminated", dead_unless_seen)]
-DEAD_HOWEVER_YOUNG: Switch = [(ClusterView, "terminated", dead_however_young)]
-NO_WITNESS: Switch = patches_in_package(policy, "remains", remains_unwitnessed)
-UNLISTED_IS_DEAD: Switch = [(ClusterView, "terminated", dead_unless_listed)]
-BY_ADDRESS_ALONE: Switch = [(ClusterView, "instance_of", holder_by_address)]
-VOTERS_PRESENT: Switch = [(ClusterView, "voters", property(voters_present))]
+SERVES_ON: Switch = patches_in_package(policy, "rejoin_for_damaged_disk", member.decide_routine_duty)
+ANY_EPOCH: Switch = [(ClusterView, "accepted_epoch_is_ahead_of_leader", property(never))]
+OLDEST_CONFIGURATION: Switch = patches_in_package(actions, "with_self_as_observer", oldest_joiner_configuration)
+NEWCOMERS_UNKNOWN: Switch = [(ClusterView, "find_unclaimed_instance_at", lambda view, address, there: None)]
+DAMAGE_NOT_REPORTED: Switch = [(reports, "next_report_state", damage_not_reported)]
+EMPTY_IN_VAIN: Switch = [(ClusterView, "report_is_stopped_with_current_data", never)]
+MEMBERS_ALONE: Switch = [(ClusterView, "surviving_instances", property(members_living))]
+SHUTTING_DOWN_IS_DEAD: Switch = [(ClusterView, "instance_is_terminated", dead_when_shutting_down)]
+SILENT_IS_DEAD: Switch = [(ClusterView, "instance_is_terminated", dead_unless_seen)]
+DEAD_HOWEVER_YOUNG: Switch = [(ClusterView, "instance_is_terminated", dead_however_young)]
+NO_WITNESS: Switch = patches_in_package(policy, "describe_former_cluster_traces", remains_unwitnessed)
+UNLISTED_IS_DEAD: Switch = [(ClusterView, "instance_is_terminated", dead_unless_listed)]
+BY_ADDRESS_ALONE: Switch = [(ClusterView, "instance_id_of", holder_by_address)]
+VOTERS_PRESENT: Switch = [(ClusterView, "newest_known_voters", property(voters_present))]
 ANY_GENERATION: Switch = [
-    (ClusterView, "of_generation", property(any_generation)),
+    (ClusterView, "disk_is_of_current_generation", property(any_generation)),
     (NodeDisk, "build_joiner", joins_with_any_data),
 ]
-NO_MARK: Switch = [(NodeDisk, "mark_over", skip_generation_marker)]
-OWN_CONFIGURATION: Switch = patches_in_package(actions, "configuration_to_take_over", lambda context, own: None)
-NO_LOOK: Switch = patches_in_package(actions, "look_again", never)
-LEADS_ON: Switch = patches_in_package(policy, "leads_in_vain", never)
-PENDING_UNTIL_ALL_ARE_DEAD: Switch = patches_in_package(policy, "majorities_meet", never)
-PENDING_NOT_KEPT: Switch = [(NodeDisk, "prepare_start", forgets_pending)]
-OWN_EPOCH: Switch = patches_in_package(actions, "highest_epoch", own_epoch)
-NOTHING_LEFT_BY_OTHERS: Switch = patches_in_package(policy, "not_adopted", lambda view: None)
-NEXT_EPOCH: Switch = [*OWN_EPOCH, *patches_in_package(actions, "EPOCH_MARGIN", 0)]
+NO_MARK: Switch = [(NodeDisk, "mark_generation_replaced", skip_generation_marker)]
+OWN_CONFIGURATION: Switch = patches_in_package(actions, "choose_replacement_configuration", lambda context, own: None)
+NO_LOOK: Switch = patches_in_package(actions, "require_record_unchanged", never)
+LEADS_ON: Switch = patches_in_package(policy, "leader_cannot_commit_reconfiguration", never)
+PENDING_UNTIL_ALL_ARE_DEAD: Switch = patches_in_package(policy, "majorities_intersect", never)
+PENDING_NOT_KEPT: Switch = [(NodeDisk, "write_server_config", forgets_pending)]
+OWN_EPOCH: Switch = patches_in_package(actions, "highest_known_epoch", own_epoch)
+NOTHING_LEFT_BY_OTHERS: Switch = patches_in_package(policy, "find_own_unadopted_server", lambda view: None)
+NEXT_EPOCH: Switch = [*OWN_EPOCH, *patches_in_package(actions, "EPOCHS_PER_GENERATION", 0)]

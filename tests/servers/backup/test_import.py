@@ -169,7 +169,10 @@ def test_the_settings_that_the_data_needs_are_named(place: BackupNode, tmp_path:
         fill(zk)
 
     with monkeypatch.context() as old:
-        options = f"-Djute.maxbuffer=4000000 -Dzookeeper.authProvider.1={SASL_PROVIDER_CLASS} -Dzookeeper.snapshot.compression.method=snappy"
+        options = (
+            f"-Djute.maxbuffer=4000000 -Dzookeeper.authProvider.1={SASL_PROVIDER_CLASS} "
+            "-Dzookeeper.snapshot.compression.method=snappy"
+        )
         old.setenv("JAVA_TOOL_OPTIONS", options)
         data = older.make_data_dir(zookeeper_home() / "lib", tmp_path / "old", more, snap_count=20)
     (data / "version-2/snapshot.0.snappy").unlink()

@@ -110,7 +110,11 @@ def expect_cause(zk: Group, new: Machine, cause: str) -> None:
 
 
 def test_each_cause_is_named_wherever_the_operator_looks(zk: Group, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    for module, minutes in ((cluster_health, "SETTLED"), (cluster_facts, "BOOT"), (instance_problems, "FRESH")):
+    for module, minutes in (
+        (cluster_health, "LAUNCH_GRACE_SECONDS"),
+        (cluster_facts, "CONSOLE_CHECK_DELAY_SECONDS"),
+        (instance_problems, "MAX_METRICS_AGE_SECONDS"),
+    ):
         monkeypatch.setattr(module, minutes, 0.0)
     region, (old,), ssm = zk.region, zk.living, zk.region.client("ssm")
     faults = no_s3, no_permission, no_ssm = (

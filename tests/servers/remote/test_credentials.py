@@ -108,7 +108,7 @@ def test_credentials_that_expire_end_a_wait(config: Path, line: str, monkeypatch
         def sleep(self, seconds: float) -> None:
             monkeypatch.setattr(RefreshableCredentials, "_seconds_remaining", lambda self: -1)
 
-    for module in ("remote.waiting", "cli.watch", "cli.log_search"):
+    for module in ("remote.rollout_wait", "cli.watch", "cli.log_search"):
         monkeypatch.setattr(f"zkboot.{module}.time", Time())
     typed = run_zkboot_cli(*line.split())
     assert typed.code == 2 and "your credentials have expired; sign in again" in typed.err

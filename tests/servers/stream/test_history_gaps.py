@@ -117,7 +117,8 @@ def test_the_exit_code_tells_unknown_from_absent(
     story: Past, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr(
-        "zkboot.cli.restore_command._past", lambda options: (None, make_repository(story.bucket), IDENTITY.cluster_id)
+        "zkboot.cli.history_commands.open_cluster_backups",
+        lambda options: (None, make_repository(story.bucket), IDENTITY.cluster_id),
     )
     show = ["show", "/middle", "--before", hex(story.zxids["middle"] - 1)]
     story.read("/", [(story.first.last, story.zxids["last"])])

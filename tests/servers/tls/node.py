@@ -44,7 +44,7 @@ class TlsNode:
         aws = Aws("bucket", secret=f"/zkboot/{cluster}/super")
         self.settings = settings = Settings(cluster, aws, node, zookeeper=Zookeeper(**{"tls": "on"} | zookeeper))
         scope = ClusterScope("123456789012", "eu-west-1", "vpc-1", "zk")
-        metadata = SimpleNamespace(me=lambda: LocalNode(f"i-{address}", address, "eu-west-1a", scope))
+        metadata = SimpleNamespace(get_instance_identity=lambda: LocalNode(f"i-{address}", address, "eu-west-1a", scope))
         clock: Any = SimpleNamespace(now=lambda: self.time)
         self.tls = NodeTlsManager(settings, ssm, metadata, clock)  # type: ignore[arg-type]
 

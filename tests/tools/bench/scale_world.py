@@ -90,16 +90,16 @@ class Members:
         self.serves = serves
         self.notes: dict[str, object] = {}
 
-    def process(self) -> ServerProcess:
+    def inspect_process(self) -> ServerProcess:
         return ServerProcess(True, 1000.0, Mode.LEADER if self.serves else Mode.NONE)
 
-    def ask(self, addresses: frozenset[str]) -> dict[str, ServerStats | None]:
+    def query_stats(self, addresses: frozenset[str]) -> dict[str, ServerStats | None]:
         return {address: self._answer(address) for address in addresses} if self.serves else dict.fromkeys(addresses)
 
-    def watch_connections(self) -> None:
+    def set_quorum_tcp_timeouts(self) -> None:
         """That asks AWS nothing."""
 
-    def pulse(self, address: str) -> None:
+    def probe_health(self, address: str) -> None:
         """A pulse asks AWS nothing."""
 
     def _answer(self, address: str) -> ServerStats | None:
@@ -111,17 +111,17 @@ class Members:
             return ServerStats(Mode.LEADER, VERSION + 99, voters - 1, voters)
         return ServerStats(Mode.FOLLOWER if server.role is Role.PARTICIPANT else Mode.OBSERVER, VERSION + 99)
 
-    def view(self, address: str) -> ConfigurationAndIdentity:
+    def read_configuration_and_identity(self, address: str) -> ConfigurationAndIdentity:
         return ConfigurationAndIdentity(self.configuration, IDENTITY)
 
-    def read(self) -> Disk:
+    def inspect(self) -> Disk:
         data = DiskData(7, 7, VERSION + 99, self.configuration)
         return Disk(DiskState.DATA, "", IDENTITY, 1, data=data)
 
-    def load(self) -> dict[str, object]:
+    def load_node_state(self) -> dict[str, object]:
         return dict(self.notes)
 
-    def save(self, state: dict[str, object]) -> None:
+    def save_node_state(self, state: dict[str, object]) -> None:
         self.notes = dict(state)
 
 

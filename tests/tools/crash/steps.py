@@ -8,7 +8,7 @@ from tests.lab.machines import CHECKOUT
 from zkboot.model import ReportedState
 
 # These functions pass on a step's name from their callers. The number is the position of this argument.
-NAMED_BY_CALLER = {"replace_record": 2, "amend_record": 2}
+NAMED_BY_CALLER = {"replace_observed_record": 2, "update_record_with_retry": 2}
 
 
 class Nameless(AssertionError):

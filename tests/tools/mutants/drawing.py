@@ -10,7 +10,7 @@ from libcst import matchers
 from libcst.metadata import MetadataWrapper, PositionProvider
 from mutmut.mutation.mutators import mutation_operators
 
-from tests.tools.mutants.tracing import PACKAGES, ROOT
+from tests.tools.mutants.tracing import PACKAGES, ROOT, SEARCH_MODULES
 
 # These modules do not decide whether data is loaded, set aside, restored, pruned or called complete.
 OUT_OF_SCOPE = (
@@ -32,6 +32,9 @@ OUT_OF_SCOPE = (
     "zkboot/zookeeper/config/dynamic_config.py",
     "zkboot/zookeeper/protocol/four_letter_words.py",
     "zkboot/zookeeper/process/jvm.py",
+    "zkboot/zookeeper/process/procfs.py",
+    "zkboot/zookeeper/process/systemd_service.py",
+    "zkboot/zookeeper/protocol/client_session.py",
     "zkboot/zookeeper/protocol/ensemble_requests.py",
     "zkboot/zookeeper/protocol/health_probe.py",
     "zkboot/zookeeper/server.py",
@@ -45,7 +48,7 @@ OUT_OF_SCOPE = (
 KINDS = ("operator", "operator.unary", "keyword", "name", "number", "if_expression", "assignment.augmented")
 MESSAGE = (
     matchers.FormattedString()
-    | matchers.Call(func=matchers.Name("say") | matchers.Name("tell"))
+    | matchers.Call(func=matchers.Name("log"))
     | matchers.Call(func=matchers.Attribute(value=matchers.Name("progress")))
 )
 
@@ -118,7 +121,7 @@ def functions_of(body: Iterable[libcst.CSTNode], prefix: str = "") -> Iterator[t
 
 def files_in_scope() -> list[str]:
     files = (str(path.relative_to(ROOT)) for package in PACKAGES for path in sorted((ROOT / package).rglob("*.py")))
-    return [file for file in files if file not in OUT_OF_SCOPE]
+    return [file for file in (*files, *SEARCH_MODULES) if file not in OUT_OF_SCOPE]
 
 
 def draw(files: Iterable[str], seed: int, count: int) -> list[Mutant]:

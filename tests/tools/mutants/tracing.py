@@ -14,6 +14,8 @@ from tests.tools.report.played import Results
 
 ROOT = Path(__file__).parents[3]
 PACKAGES = ("zkboot/actions", "zkboot/backup", "zkboot/restore", "zkboot/upkeep", "zkboot/zookeeper")
+# The search for the backup and the stream that lead to a restore point.
+SEARCH_MODULES = tuple(f"zkboot/stream/{module}.py" for module in ("cutoff_search", "log_tails", "point_in_time", "search"))
 
 
 class Trace(NamedTuple):
@@ -40,7 +42,7 @@ class Tracer:
     def __init__(self, traces: Results[Trace], concurrency: str) -> None:
         self.traces = traces
         self.passed = True
-        included = [f"{ROOT}/{package}/*" for package in PACKAGES]
+        included = [f"{ROOT}/{package}/*" for package in PACKAGES] + [f"{ROOT}/{module}" for module in SEARCH_MODULES]
         self.coverage = Coverage(data_file=None, config_file=False, include=included, concurrency=concurrency)
         self.coverage.set_option("run:disable_warnings", ["no-data-collected"])
 

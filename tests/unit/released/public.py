@@ -35,7 +35,7 @@ def public() -> dict[str, Any]:
     schema = json.loads((ROOT / "docs/json.schema.json").read_text())
     return {
         "commands": dict(commands()),
-        "exit codes": {name: getattr(errors, name) for name in ("DONE", "FAILED", "USAGE", "WAITING", "HALTED")},
+        "exit codes": {name: getattr(errors, f"EXIT_{name}") for name in ("DONE", "FAILED", "USAGE", "WAITING", "HALTED")},
         "settings": {name: {"type": s["type"], "default": s["default"]} for name, s in settings.items() if "type" in s},
         "terraform variables": variables(terraform),
         "terraform outputs": {name: commands_of(body) for name, body in terraform["output"].items()},

@@ -161,7 +161,10 @@ def write_reset_log(
     ephemerals = _format_count(len(state.ephemeral_owners), "ephemeral znode")
     message = f"history may have gone back: ended {sessions} with {ephemerals}"
     if skip_sequence_numbers:
-        message += f", and skipped at least {SEQUENCE_SKIP_PER_GENERATION:,} sequence numbers below {_format_count(len(counters), 'parent')}"
+        message += (
+            f", and skipped at least {SEQUENCE_SKIP_PER_GENERATION:,} sequence numbers below "
+            f"{_format_count(len(counters), 'parent')}"
+        )
     if exhausted_paths:
         example = escape_unprintable(exhausted_paths[0].decode() or "/")
         message += f". WARNING: {len(exhausted_paths)} counters are at the end of their 32 bits and may repeat, first {example}"

@@ -43,6 +43,7 @@ def build_arguments(settings: Settings, memory_bytes: int, logback_path: str = "
     heap = zookeeper.heap or sizing.compute_heap_size(memory_bytes)
     tls_state = tls_files.read_state(node.conf_dir)
     jaas = get_managed_jaas_path(settings)
+    jute_extrasize = sizing.compute_jute_extrasize(zookeeper.jute_maxbuffer, sizing.parse_jvm_size(heap))
     return [
         f"-Xmx{heap}",
         "-XX:+ExitOnOutOfMemoryError",
@@ -57,7 +58,7 @@ def build_arguments(settings: Settings, memory_bytes: int, logback_path: str = "
         f"-Dlogback.configurationFile={logback_path or distribution_logback_path(settings)}",
         f"-Dzkboot.elections={LOG_FOLDER if node.service == 'systemd' else node.run_dir}/elections",  # zkboot-watch.path reads it
         f"-Djute.maxbuffer={zookeeper.jute_maxbuffer}",
-        f"-Dzookeeper.jute.maxbuffer.extrasize={sizing.compute_jute_extrasize(zookeeper.jute_maxbuffer, sizing.parse_jvm_size(heap))}",
+        f"-Dzookeeper.jute.maxbuffer.extrasize={jute_extrasize}",
         "-cp",
         ":".join(find_jars(settings)),
         MAIN_CLASS,

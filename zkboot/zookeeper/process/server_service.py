@@ -186,7 +186,8 @@ class PidFileService:
                 if self._find_running_server() != running:
                     return
         raise UnknownFact(
-            f"the server (process {running.pid}) still exists {SIGKILL_WAIT_SECONDS:g} s after SIGKILL; it may be waiting for a disk"
+            f"the server (process {running.pid}) still exists {SIGKILL_WAIT_SECONDS:g} s after SIGKILL; "
+            "it may be waiting for a disk"
         )
 
     def _find_running_server(self) -> RunningProcess | None:

@@ -123,8 +123,8 @@ class Session:
         stored_identity = parse_identity(stored_body)
         if stored_identity.cluster_id not in (identity.cluster_id, former_identity.cluster_id if former_identity else ""):
             raise ZkbootError(
-                f"the ensemble at {self._address} is cluster {stored_identity.cluster_id}, this node's data cluster {identity.cluster_id}:"
-                " stop one of them"
+                f"the ensemble at {self._address} is cluster {stored_identity.cluster_id}, "
+                f"this node's data cluster {identity.cluster_id}: stop one of them"
             )
         if stored_identity.generation > identity.generation:
             raise StaleState(
