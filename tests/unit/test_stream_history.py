@@ -303,3 +303,11 @@ def test_a_damaged_segment_is_a_gap_only_if_its_copy_ends_before_the_time(copied
     cluster.put(2, cluster.history[9].zxid, cluster.history[10 : 10 + copied])
     zxids, gap = found_at(cluster, point_in_time.RestorePoint("then", timestamp=cluster.history[12].instant))
     assert (zxids[-1], bool(gap)) == (cluster.history[last].zxid, has_gap)
+
+
+@pytest.mark.parametrize(("first_excluded", "has_gap"), [(12, True), (10, False)])
+def test_a_zxid_within_a_damaged_segment_is_a_gap_if_earlier_transactions_are_there(first_excluded: int, has_gap: bool) -> None:
+    cluster = streamed_in_segments(2)
+    damage_segment(cluster, 1)
+    zxids, gap = found_at(cluster, point_in_time.RestorePoint("then", zxid=cluster.history[first_excluded].zxid))
+    assert (zxids[-1], bool(gap)) == (cluster.history[9].zxid, has_gap)

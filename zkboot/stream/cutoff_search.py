@@ -45,7 +45,8 @@ def find_cutoff(stream: Stream, restore_point: RestorePoint) -> Cutoff | None:
     except DamagedData:
         remaining = stream.without_segment(segment)
         cutoff = find_cutoff(remaining, restore_point)
-        return cutoff if restore_point.timestamp is None else _add_gap_for_damage(remaining, segment, cutoff)
+        last_needed_zxid = segment.last_zxid if restore_point.zxid is None else min(segment.last_zxid, restore_point.zxid - 1)
+        return _add_gap_for_damage(remaining, segment, cutoff, last_needed_zxid)
     last_included = next(
         (record.zxid for record in reversed(records) if not restore_point.excludes_record(record)), segment.after_zxid
     )
@@ -76,21 +77,21 @@ def _ends_at_or_after(stream: Stream, segment: Segment, restore_point: RestorePo
     return restore_point.excludes_record(last_record)
 
 
-def _add_gap_for_damage(remaining: Stream, damaged: Segment, cutoff: Cutoff | None) -> Cutoff | None:
+def _add_gap_for_damage(remaining: Stream, damaged: Segment, cutoff: Cutoff | None, last_needed_zxid: int) -> Cutoff | None:
     """Return the cutoff that was found without a damaged segment, with a gap if that segment may hold earlier transactions.
 
-    Only a readable copy of the transaction after the cutoff proves that it was made at or after the requested time.
+    Only a readable copy of the transaction after the cutoff proves that the restore point excludes it.
     """
     known = cutoff or Cutoff(0, 0)  # no readable transaction is from before the time, so each backup is newer than this cutoff
-    if known.last_zxid >= damaged.last_zxid:
-        return cutoff
     readable_end = max(known.last_zxid, damaged.after_zxid)
+    if readable_end >= last_needed_zxid:
+        return cutoff
     for copy in remaining.segments:
         if copy.generation == damaged.generation and copy.after_zxid <= readable_end < copy.last_zxid:
             with suppress(DamagedData):
                 list(remaining.read_segment(copy))
                 return cutoff
-    return known._replace(gap_end_zxid=max(known.gap_end_zxid, damaged.last_zxid))
+    return known._replace(gap_end_zxid=max(known.gap_end_zxid, last_needed_zxid))
 
 
 def _decide_cutoff_for_time(stream: Stream, segment: Segment, previous: Segment | None, last_included: int) -> Cutoff | None:
