@@ -10,6 +10,7 @@ import pytest
 from tests.lab.ensemble import client
 from tests.lab.servers import TIMEOUT_SECONDS, Machine, new_address, open_machines, wait_for
 from zkboot.host import localhost
+from zkboot.legacy.constants import refused
 from zkboot.monitoring import metrics_collector
 from zkboot.zookeeper.protocol import four_letter_words
 
@@ -68,13 +69,13 @@ def test_a_limit_that_clients_reach_is_counted(machine: Machine) -> None:
     assert four_letter_words.REJECTED_CONNECTIONS_METRIC in four_letter_words.parse_mntr(answer or ""), (
         "ZooKeeper has no figure of this name"
     )
-    assert four_letter_words.refused([endpoint], 10) == {} and measured() == 0
+    assert refused([endpoint], 10) == {} and measured() == 0
     connections = []
 
     def one_more() -> dict[tuple[str, int], int]:
         connections.append(socket.create_connection(endpoint))
         assert len(connections) < 10 * LIMIT, "ZooKeeper refuses none, or does not count it"
-        return four_letter_words.refused([endpoint], 10)
+        return refused([endpoint], 10)
 
     counted = wait_for("a connection to be refused", one_more)[endpoint]
     assert len(connections) > LIMIT

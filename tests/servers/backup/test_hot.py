@@ -465,9 +465,9 @@ def test_the_time_that_it_took_begins_with_its_name(
     passed = [0.0]
     survey = backup_creation.open_consistent_files
 
-    def slow(source: DataFolders, wanted: int, doubting: bool) -> contextlib.AbstractContextManager[BackupFileSet]:
+    def slow(source: DataFolders, wanted: int, skip_suspect_snapshots: bool) -> contextlib.AbstractContextManager[BackupFileSet]:
         passed[0] += 1000
-        return survey(source, wanted, doubting)
+        return survey(source, wanted, skip_suspect_snapshots)
 
     monkeypatch.setattr(backup_creation, "time", SimpleNamespace(monotonic=lambda: passed[0]))
     monkeypatch.setattr(backup_creation, "open_consistent_files", slow)
