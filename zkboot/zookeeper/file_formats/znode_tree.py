@@ -197,7 +197,7 @@ class Subtree:
         """Apply a `create`. A znode that exists already keeps everything but its ACLs, as in a server.
 
         Usually a fuzzy snapshot is the reason why the znode exists. But a leader whose tree lacks a znode also lets a client
-        create that znode again.
+        create that znode again. The parent counts the child in any case, as it did in the tree that the clients saw.
         """
         is_owned_by_session = change.kind in (CREATE, CREATE2) and change.owner != 0
         if (existing := self.znodes.get(path)) is None:
@@ -208,8 +208,7 @@ class Subtree:
                 is_owned_by_session and change.owner == existing.stat.ephemeral_owner
             )
             self.znodes[path] = existing._replace(acl=change.acls, is_owned_by_session=is_owned_by_session)
-        if existing is None or change.kind == CREATE:
-            self._update_parent_after_create(path, zxid, change.version)
+        self._update_parent_after_create(path, zxid, change.version)
 
     def _store_znode(self, path: str, znode: Znode) -> None:
         self._remove_from_owner_index(path)
