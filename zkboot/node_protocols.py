@@ -19,6 +19,7 @@ from zkboot.model import (
     ServerProcess,
     TlsStage,
 )
+from zkboot.zxids import counter_of, epoch_of
 
 
 class ServerStats(NamedTuple):
@@ -36,12 +37,12 @@ class ServerStats(NamedTuple):
     @property
     def epoch(self) -> int:
         """The upper half of the last zxid. A new leader shows its new epoch there even before the first transaction."""
-        return self.zxid >> 32
+        return epoch_of(self.zxid)
 
     @property
     def has_transaction_in_epoch(self) -> bool:
         """Whether the server has a transaction of its current epoch."""
-        return self.zxid & 0xFFFFFFFF != 0
+        return counter_of(self.zxid) != 0
 
     def transactions_behind(self, leader: "ServerStats") -> int | None:
         """Return the number of transactions by which this server lags the leader.

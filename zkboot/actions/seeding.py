@@ -45,6 +45,7 @@ from zkboot.settings.loading import Settings
 from zkboot.steps import step
 from zkboot.world import World
 from zkboot.zookeeper.data.session_reset import EPOCHS_PER_GENERATION
+from zkboot.zxids import epoch_of
 
 MAX_UNSEEN_GENERATIONS = 64  # generations that an ensemble elsewhere may begin unseen; 31 bits of epoch allow 500 such leaps
 
@@ -133,7 +134,7 @@ def build_restore_record(context: ActionContext, backup: BackupSummary, source: 
     new_record = build_next_generation_record(context, GenerationState.RESTORING, source, backup.zxid, backup.identity)
     return new_record._replace(
         generation=max(new_record.generation, backup.identity.generation + 1),
-        zk_epoch=max(new_record.zk_epoch, max(backup.epoch, backup.zxid >> 32) + margin),
+        zk_epoch=max(new_record.zk_epoch, max(backup.epoch, epoch_of(backup.zxid)) + margin),
     )
 
 
@@ -165,11 +166,11 @@ def highest_known_epoch(context: ActionContext) -> int:
     disks = [r.data for r in context.view.reports.values()] + [context.observation.disk.data]
     for data in disks:
         if data is not None:
-            versions = [c.version >> 32 for c in (data.committed, data.pending) if c is not None]
-            epochs += [data.current_epoch, data.accepted_epoch, data.zxid >> 32, *versions]
+            versions = [epoch_of(c.version) for c in (data.committed, data.pending) if c is not None]
+            epochs += [data.current_epoch, data.accepted_epoch, epoch_of(data.zxid), *versions]
     quarantined = [entry for report in context.view.reports.values() for entry in report.archives]
     for entry in (*quarantined, *context.observation.disk.archives):
-        epochs += [entry.current_epoch, entry.zxid >> 32]
+        epochs += [entry.current_epoch, epoch_of(entry.zxid)]
     return max(epochs)
 
 

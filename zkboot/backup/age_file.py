@@ -5,10 +5,9 @@ file is `<state_dir>/backup.json`, schema 1. Times are from the store's clock, i
 minute may read the file, so this module imports nothing slow.
 """
 
-import json
 from typing import NamedTuple
 
-from zkboot import files
+from zkboot import files, versioned_json
 
 SCHEMA = 1
 
@@ -34,9 +33,7 @@ def read_newest_backup(state_dir: str) -> NewestBackup | None:
     """Return the content of the age file, or None if the file is missing or not in zkboot's format. Raises OSError."""
     text = files.read_text(age_file_path(state_dir))
     try:
-        document = json.loads(text or "")
-        if document["schema"] != SCHEMA:
-            return None
+        document = versioned_json.parse_or_empty(text, SCHEMA)
         name = document["name"]
         return NewestBackup(
             None if name is None else str(name),
@@ -55,7 +52,7 @@ def write_newest_backup(state_dir: str, newest: NewestBackup) -> None:
     if newest.name is None and previous is not None and previous.name is None:
         newest = newest._replace(as_of=previous.as_of)
     files.make_folder(state_dir)
-    files.write_atomically(age_file_path(state_dir), json.dumps({"schema": SCHEMA, **newest._asdict()}) + "\n")
+    files.write_atomically(age_file_path(state_dir), versioned_json.dump(newest._asdict(), SCHEMA) + "\n")
 
 
 def delete_age_file(state_dir: str) -> None:

@@ -15,14 +15,14 @@ A backup's name is the UTC time at which the backup began, by the store's clock.
 
 import calendar
 import itertools
-import json
 import os
 import re
 import time
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
-from zkboot.errors import DamagedData, NewerSchema
+from zkboot import versioned_json
+from zkboot.errors import DamagedData
 from zkboot.record.json_fields import InvalidField, JsonField
 from zkboot.zookeeper.file_formats import data_files
 
@@ -114,26 +114,18 @@ def is_data_file_path(path: str) -> bool:
 
 def serialize_manifest(manifest: Manifest) -> bytes:
     document = manifest._asdict() | {
-        "schema": SCHEMA,
         "first": hex(manifest.first),
         "last": hex(manifest.last),
         "files": [file._asdict() for file in manifest.files],
     }
-    return (json.dumps(document, indent=1, sort_keys=True) + "\n").encode()
+    return versioned_json.dump(document, SCHEMA, multiline=True).encode()
 
 
 def parse_manifest(body: bytes, key: str) -> Manifest:
     """Parse a manifest. Raises Damaged with `key` and the wrong field, NewerSchema."""
     try:
-        fields = json.loads(body)
-    except (ValueError, RecursionError) as error:
-        raise DamagedData(f"{key}: not JSON: {error}") from error
-    schema = fields.get("schema") if isinstance(fields, dict) else None
-    if isinstance(schema, int) and schema > SCHEMA:
-        raise NewerSchema(f"{key} has schema {schema}, newer than this zkboot:", "upgrade it")
-    try:
-        manifest = _parse_manifest_fields(JsonField("", fields))
-    except InvalidField as error:
+        manifest = _parse_manifest_fields(JsonField("", versioned_json.parse(body, key, SCHEMA)))
+    except (InvalidField, ValueError) as error:
         raise DamagedData(f"{key}: not a manifest of schema {SCHEMA}: {error}") from error
     if not key.endswith(f"{manifest.name}{MANIFEST_SUFFIX}"):
         raise DamagedData(f"{key}: the manifest of another backup, {manifest.name}")

@@ -1,14 +1,13 @@
 """The moved marker says that a cluster's data continues in another cluster: `<prefix><cluster id>.moved.json` (schema 1).
 
-`restore.succession` decides which cluster gets a marker. A node caches the resulting warning in a small file, for the metrics of
+`restore.active_cluster` decides which cluster gets a marker. A node caches the resulting warning in a small file, for the metrics of
 each minute, and for times when a bucket is unreachable. So this module imports nothing slow.
 """
 
-import json
 from enum import StrEnum
 from typing import TYPE_CHECKING, NamedTuple
 
-from zkboot import files
+from zkboot import files, versioned_json
 from zkboot.errors import DamagedData
 from zkboot.text import escape_unprintable
 
@@ -39,23 +38,26 @@ class MovedMarker(NamedTuple):
 
 def write_marker(repository: "BackupRepository", cluster_id: str, marker: MovedMarker) -> None:
     """Write the moved marker of a cluster. After a move, the successor's own marker is deleted. Raises UnknownFact."""
-    document = {"schema": SCHEMA, "zxid": hex(marker.last_common_zxid), "to": marker.successor_cluster_id, "why": marker.reason}
-    repository.store.put(repository.object_key(cluster_id, MOVED_SUFFIX), json.dumps(document).encode())
+    document = {"zxid": hex(marker.last_common_zxid), "to": marker.successor_cluster_id, "why": marker.reason}
+    repository.store.put(repository.object_key(cluster_id, MOVED_SUFFIX), versioned_json.dump(document, SCHEMA).encode())
     if marker.reason is not MoveReason.REHEARSAL and read_marker(repository, marker.successor_cluster_id) is not None:
         repository.store.delete(repository.object_key(marker.successor_cluster_id, MOVED_SUFFIX))
 
 
 def read_marker(repository: "BackupRepository", cluster_id: str) -> MovedMarker | None:
-    """Return the moved marker of a cluster, or None. An unreadable marker counts as a move. Raises UnknownFact."""
+    """Return the moved marker of a cluster, or None. Raises UnknownFact.
+
+    A marker that is damaged, or has a newer schema, counts as a move to an unknown cluster.
+    """
     try:
         body = repository.store.get(repository.object_key(cluster_id, MOVED_SUFFIX))
         if body is None:
             return None
-        fields = json.loads(body)
+        fields = versioned_json.parse_or_empty(body, SCHEMA)
         return MovedMarker(
             escape_unprintable(fields["to"])[:40], int(fields["zxid"], 16), MoveReason(fields.get("why", MoveReason.MOVE))
         )
-    except (DamagedData, ValueError, LookupError, TypeError, RecursionError):
+    except (DamagedData, ValueError, LookupError, TypeError):
         return MovedMarker("", 0)
 
 

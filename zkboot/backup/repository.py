@@ -1,12 +1,11 @@
 """The repository gives access to the backups and the stream of one backup location. It is the only way into such a bucket."""
 
-import json
 import time
 from collections.abc import Callable, Container, Iterator
 from contextlib import suppress
 from functools import cached_property
 
-from zkboot import parallel
+from zkboot import parallel, versioned_json
 from zkboot.backup import catalogue
 from zkboot.backup.backup_location import BackupLocation, candidate_stream_prefixes, stream_prefix_for
 from zkboot.backup.catalogue import BackupEntry, Catalogue
@@ -102,7 +101,7 @@ class BackupRepository:
 
     def _read_marker_time(self, key: str) -> float:
         try:
-            return float(json.loads(self.store.get(key) or b"")["at"])
+            return float(versioned_json.parse_or_empty(self.store.get(key), SCHEMA)["at"])
         except (DamagedData, ValueError, LookupError, TypeError, RecursionError):
             return 0.0
 
@@ -191,8 +190,8 @@ class BackupRepository:
     def write_marker(self, name: str, suffix: str, **facts: object) -> None:
         """Write a marker beside a backup's manifest. In a read-only location, nothing is written."""
         if not self.read_only:
-            document = {"schema": SCHEMA, "name": name, "at": int(time.time()), **facts}
-            self.store.put(self.object_key(name, suffix), (json.dumps(document, indent=1, sort_keys=True) + "\n").encode())
+            document = {"name": name, "at": int(time.time()), **facts}
+            self.store.put(self.object_key(name, suffix), versioned_json.dump(document, SCHEMA, multiline=True).encode())
 
     def mark_damaged(self, name: str, author: str, damage: DamagedData) -> None:
         with step("mark damaged"):

@@ -14,8 +14,8 @@ from zkboot.restore.plans import RestorePlan
 from zkboot.settings.keys import Settings
 from zkboot.stream import point_in_time, search
 from zkboot.world import World
+from zkboot.zxids import counter_of
 
-ZXID_COUNTER_MASK = (1 << 32) - 1  # the part of a zxid that counts within its epoch
 SESSIONS_END_MESSAGE = "all sessions end"
 
 
@@ -97,7 +97,7 @@ def _describe_lost_transactions(repository: BackupRepository, cluster_id: str, l
     if spans is None:
         return "All transactions of the present history since then leave the ensemble"
     # A span that ends at counter 0 is the jump to a new epoch, and holds no transactions.
-    count = sum(span.last_zxid - span.after_zxid for span in spans if span.last_zxid & ZXID_COUNTER_MASK)
+    count = sum(span.last_zxid - span.after_zxid for span in spans if counter_of(span.last_zxid))
     if not count:
         return "Writes that have not reached the bucket leave the ensemble"
     return f"At least {count:,} later {'transaction leaves' if count == 1 else 'transactions leave'} the ensemble"

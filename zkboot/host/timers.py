@@ -3,14 +3,13 @@
 Without systemd, it writes a file from which another supervisor reads the recovery interval.
 """
 
-import json
 import os
 import shutil
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from zkboot import files
+from zkboot import files, versioned_json
 from zkboot.errors import ZkbootError
 from zkboot.settings.keys import Settings, Timing
 
@@ -119,8 +118,8 @@ def _write_supervisor_interval_file(settings: Settings) -> None:
     """Write the file from which another supervisor reads the seconds between two runs of `zkboot recover`."""
     with _translate_write_errors():
         os.makedirs(settings.node.state_dir, mode=0o700, exist_ok=True)
-        document = {"schema": 1, "recover_interval": settings.timing.recover_interval}
-        files.write_atomically(os.path.join(settings.node.state_dir, "timers"), json.dumps(document))
+        document = {"recover_interval": settings.timing.recover_interval}
+        files.write_atomically(os.path.join(settings.node.state_dir, "timers"), versioned_json.dump(document))
 
 
 @contextmanager

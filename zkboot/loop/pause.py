@@ -5,9 +5,9 @@ node makes no extra request. If the object cannot be read, a member still starts
 has read a pause before.
 """
 
-import json
 from typing import NamedTuple
 
+from zkboot import versioned_json
 from zkboot.errors import StaleState, UnknownFact, ZkbootError
 from zkboot.loop.node_state import NodeState
 from zkboot.loop.unknown_facts import read_or_unknown
@@ -47,7 +47,7 @@ def read_pause(store: StateStore, cluster: str) -> Pause | None:
     if stored is None:
         return None
     try:
-        document = json.loads(stored.body)
+        document = versioned_json.parse(stored.body, pause_key(cluster), SCHEMA)
         until = float(document["until"])
         requested_by = str(document["by"])
     except (ValueError, KeyError, TypeError) as error:
@@ -79,7 +79,7 @@ def end_pause(world: World, cluster: str, requested_by: str = "") -> None:
 
 def _write_pause(store: StateStore, cluster: str, until: float, requested_by: str, stored: StoredObject | None) -> None:
     """Write the pause by compare-and-set, in place of the object `stored`."""
-    body = json.dumps({"schema": SCHEMA, "until": until, "by": requested_by}, sort_keys=True).encode()
+    body = versioned_json.dump({"until": until, "by": requested_by}, SCHEMA).encode()
     with step("write pause"):
         try:
             records.put_and_confirm(store, pause_key(cluster), body, stored.etag if stored else "")

@@ -7,14 +7,13 @@ a large snapshot, so that no repair has to wait for that verification.
 A healthy node runs this every minute, so no slow module may be imported here.
 """
 
-import json
 import sys
 import time
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import Any, NamedTuple, cast
 
-from zkboot import files
+from zkboot import files, versioned_json
 from zkboot.aws.imds import ImdsClient
 from zkboot.errors import ZkbootError
 from zkboot.host.clock import SystemClock
@@ -232,7 +231,7 @@ def _query_stats_after_election(query: Callable[[], ServerStats | None]) -> Serv
 
 def _read_generation_file(path: str) -> dict[str, Any]:
     with open(path, encoding="utf-8") as file:
-        content = json.load(file)
-    if not isinstance(content, dict) or content.get("schema", 1) != 1:
+        content = versioned_json.parse_or_empty(file.read())
+    if not content:
         raise ValueError(path)
     return content

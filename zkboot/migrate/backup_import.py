@@ -25,6 +25,7 @@ from zkboot.restore import drill
 from zkboot.settings.loading import Settings
 from zkboot.upkeep import backup_creation, lease, prune
 from zkboot.world import World
+from zkboot.zxids import epoch_of
 
 
 def import_as_backup(
@@ -52,7 +53,7 @@ def import_as_backup(
             instance_id=me.instance_id,
             mode=IMPORT_MODE,
             had_quorum=False,  # other servers of that ensemble may have newer data
-            epoch=written.last >> 32,
+            epoch=epoch_of(written.last),
             extended_types=has_extended_types(settings),
             seconds=round(time.monotonic() - started_at, 3),
             zkboot=__version__,

@@ -16,8 +16,9 @@ from zkboot.text import format_time
 from zkboot.zookeeper.data.folder_contents import CURRENT_EPOCH_FILE
 from zkboot.zookeeper.file_formats import data_files, txnlog, znode_tree
 from zkboot.zookeeper.file_formats.transactions import SET_DATA, ZnodeChange, decode_effect, decode_header
+from zkboot.zxids import counter_of, epoch_of, make_zxid
 
-INITIAL_ZXIDS = (1, 1 << 32 | 1)  # the first zxid of a single server, and of an ensemble
+INITIAL_ZXIDS = (1, make_zxid(1, 1))  # the first zxid of a single server, and of an ensemble
 DATA_LOG_DIR_HINT = "If the server has a dataLogDir, name it with --data-log-dir"
 
 
@@ -110,7 +111,7 @@ def check_for_missing_newest_data(folders: ImportFolders, last_zxid: int) -> Ite
         yield "a snapshot alone lacks all that was written after it"
         return
     log = logs[-1]
-    if log.zxid > last_zxid + 1 and log.zxid & 0xFFFFFFFF != 1:
+    if log.zxid > last_zxid + 1 and counter_of(log.zxid) != 1:
         raise DamagedData(f"{log.path} is empty, and the log before it is missing")
     record = _read_last_record(log.path)
     if record is None:
@@ -129,9 +130,9 @@ def check_for_missing_newest_data(folders: ImportFolders, last_zxid: int) -> Ite
             f" {DATA_LOG_DIR_HINT}"
         )
     epoch = (files.read_text(f"{folders.snapshot_dir}/{CURRENT_EPOCH_FILE}") or "").strip()
-    if epoch.isdecimal() and int(epoch) > last_zxid >> 32:
+    if epoch.isdecimal() and int(epoch) > epoch_of(last_zxid):
         yield (
-            f"{CURRENT_EPOCH_FILE} is {epoch}, but the data ends in epoch {last_zxid >> 32}: if clients wrote after the last"
+            f"{CURRENT_EPOCH_FILE} is {epoch}, but the data ends in epoch {epoch_of(last_zxid)}: if clients wrote after the last"
             f" election, a log is missing. {DATA_LOG_DIR_HINT}"
         )
 

@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 from zkboot.model.ensemble import ClusterIdentity, Configuration, DiskData, Mode, Ports
 from zkboot.model.stored import ClusterScope, QuarantineEntry
+from zkboot.zxids import epoch_of
 
 
 class Unknown(NamedTuple):
@@ -110,7 +111,7 @@ class ProbeResult(NamedTuple):
             return Symptom.ELECTION_PORT_CLOSED
         if self.skips_reads:
             return Symptom.READS_UNANSWERED
-        if previous is None or previous.zxid >> 32 != self.zxid >> 32:
+        if previous is None or epoch_of(previous.zxid) != epoch_of(self.zxid):
             return Symptom.PROBE_TIMED_OUT if self.seconds is None else symptom_if_answered
         if is_voter and self.zxid > previous.zxid and self.flushed is not None and self.flushed == previous.flushed:
             return Symptom.LOG_NOT_FLUSHED

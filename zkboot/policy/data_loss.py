@@ -17,6 +17,7 @@ from zkboot.policy.conflicts import describe_identity_conflict
 from zkboot.policy.ranking import DataRank, has_every_acknowledged_write, with_later_proposals
 from zkboot.policy.terms import election_rank
 from zkboot.text import format_time
+from zkboot.zxids import epoch_of
 
 MAX_RECORDED_LOSSES = 5  # losses of earlier generations in the record
 
@@ -132,7 +133,7 @@ def lossless_log_ends_to_search(view: ClusterView) -> list[DataRank]:
         for voter in configuration.voters
     }
     if (lossless_zxid := inherited_lossless_zxid(view.record)) is not None:
-        final_ranks = {(lossless_zxid >> 32, lossless_zxid)}
+        final_ranks = {(epoch_of(lossless_zxid), lossless_zxid)}
     return sorted((end for end in final_ranks if end is not None and data_is_lossless(view, end)), reverse=True)
 
 
@@ -148,7 +149,7 @@ def reported_log_ends_after(view: ClusterView, after_zxid: int) -> list[DataRank
     ]
     origin = view.record.origin if view.record else None
     if origin and origin.parent:
-        ends.append((origin.zxid >> 32, origin.zxid))
+        ends.append((epoch_of(origin.zxid), origin.zxid))
     return sorted({end for end in ends if end[1] > after_zxid}, reverse=True)
 
 

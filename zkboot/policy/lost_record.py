@@ -17,6 +17,7 @@ from zkboot.model import (
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.ranking import DataCopy, sort_newest_first
 from zkboot.policy.terms import election_rank, majority_of
+from zkboot.zxids import epoch_of
 
 
 def rebuild_record_from_ensemble(view: ClusterView, reports: Collection[Report], own_tls_stage: TlsStage) -> ClusterRecord:
@@ -61,7 +62,7 @@ def rebuild_record_from_ensemble(view: ClusterView, reports: Collection[Report],
         seed=view.observation.me.instance_id,
         started=True,
         created=(identity.generation,) if is_created else (),
-        zk_epoch=max(*epochs, quorum.configuration.version >> 32),
+        zk_epoch=max(*epochs, epoch_of(quorum.configuration.version)),
         members=members,
     )
 

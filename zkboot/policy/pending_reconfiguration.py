@@ -7,6 +7,7 @@ majority of the proposed voters too, and these may be gone for good. The functio
 from zkboot.model import Configuration, Decision, Mode, ReportedState, Server, Unknown
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.terms import CONDITION_NO_QUORUM_SEEN, majorities_intersect, majority_of
+from zkboot.zxids import epoch_of
 
 
 def set_aside_obsolete_proposal(view: ClusterView, decision: Decision) -> Decision:
@@ -36,7 +37,7 @@ def pending_reconfiguration_is_obsolete(view: ClusterView) -> bool:
     if data is None or data.pending is None:
         return False
     if view.quorum is not None:
-        return view.quorum.epoch > data.pending.version >> 32
+        return view.quorum.epoch > epoch_of(data.pending.version)
     if (
         view.observation.quorum is not None
         or view.record is None

@@ -4,6 +4,8 @@ from collections.abc import Sequence, Set
 from itertools import pairwise
 from typing import NamedTuple
 
+from zkboot.zxids import epoch_start_of
+
 
 class PurgeableFiles(NamedTuple):
     """The files that neither the server nor a backup needs, oldest first."""
@@ -28,7 +30,7 @@ def find_purgeable_files(
     streamed_logs = [log for log, end in log_ends.items() if end <= streamed_zxid]
     old_snapshots = []
     for snapshot, following in pairwise(snapshots):
-        epoch_start = (following - 1) >> 32 << 32
+        epoch_start = epoch_start_of(following - 1)
         # The last snapshot before an epoch tells the stream which records before it were committed (see `stream.tail`).
         needed_by_stream = snapshot <= epoch_start and logs[len(streamed_logs)] <= epoch_start + 1
         if snapshot < min(retained) and snapshot not in read_by_backups and not needed_by_stream:

@@ -6,6 +6,7 @@ from zkboot.errors import StaleState
 from zkboot.model import ClusterRecord, Configuration, Decision, Role, Server, Unknown
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.terms import election_rank, majority_of
+from zkboot.zxids import make_zxid
 
 
 class DecisionContext(Protocol):
@@ -22,7 +23,7 @@ def first_configuration_version(record: ClusterRecord) -> int:
 
     The version is above all versions of earlier generations. It is 0 for the first generation.
     """
-    return (record.zk_epoch + 1) << 32 if record.zk_epoch else 0
+    return make_zxid(record.zk_epoch + 1, 0) if record.zk_epoch else 0
 
 
 def with_self_as_observer(configuration: Configuration, own_server: Server) -> Configuration:

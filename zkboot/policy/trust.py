@@ -2,6 +2,7 @@
 
 from zkboot.model import ClusterIdentity, ClusterRecord, Configuration, Disk, DiskState, Unknown
 from zkboot.policy.terms import majorities_intersect, server_id_of
+from zkboot.zxids import counter_of, epoch_of
 
 
 def leader_is_of_our_generation(
@@ -32,7 +33,7 @@ def leader_has_outdated_configuration(
     committed = disk.data.committed if disk.data is not None and disk.identity == expected else None
     if committed is None or leader_configuration.version >= committed.version:
         return False
-    return leader_epoch <= committed.version >> 32 or not majorities_intersect(leader_configuration.voters, committed.voters)
+    return leader_epoch <= epoch_of(committed.version) or not majorities_intersect(leader_configuration.voters, committed.voters)
 
 
 def mark_damaged_if_foreign_disk(disk: Disk, record: ClusterRecord | None | Unknown, instance_id: str) -> Disk:
@@ -56,7 +57,7 @@ def describe_files_deleted_while_serving(disk: Disk, served_zxid: int) -> str:
     transaction. A server writes a snapshot before it serves, and a log with its first transaction. It never deletes the newest of
     either.
     """
-    if disk.identity is None or not served_zxid & 0xFFFFFFFF:
+    if disk.identity is None or not counter_of(served_zxid):
         return ""
     if disk.state is DiskState.EMPTY:
         return "all snapshots and logs were deleted while the server ran"

@@ -9,11 +9,11 @@ writes the record. So a new version may add a field without a new schema only if
 nothing goes wrong when it disappears again. Any other change needs a new schema; older versions then wait for their upgrade.
 """
 
-import json
 from collections.abc import Callable
 from typing import Any
 
-from zkboot.errors import NewerSchema, UnknownFact, UnsupportedSetup
+from zkboot import versioned_json
+from zkboot.errors import UnknownFact, UnsupportedSetup
 from zkboot.model import (
     MAX_SERVER_ID,
     Claim,
@@ -110,7 +110,7 @@ def report_from_json(body: bytes, key: str) -> Report:
 
 
 def _dump_document(document: JsonObject, schema: int) -> bytes:
-    return (json.dumps({"schema": schema, **document}, indent=1, sort_keys=True) + "\n").encode()
+    return versioned_json.dump(document, schema, multiline=True).encode()
 
 
 def _origin_or_loss_to_json(entry: GenerationOrigin | DataLoss) -> JsonObject:
@@ -162,24 +162,11 @@ def _quarantine_entry_to_json(entry: QuarantineEntry) -> JsonObject:
 
 def _load_document(body: bytes, key: str, parse_root: Callable[[JsonField], T], newest_schema: int) -> T:
     try:
-        root = JsonField("", _parse_json(body))
-        schema = root.as_object().get("schema", JsonField("schema", None)).as_int_between(1, MAX_COUNT)
-        if schema > newest_schema:
-            raise NewerSchema(
-                f"{key} has schema {schema}, but this zkboot understands {newest_schema} at most:", "upgrade zkboot on this node"
-            )
-        return parse_root(root)
-    except InvalidField as error:
+        return parse_root(JsonField("", versioned_json.parse(body, key, newest_schema)))
+    except (InvalidField, ValueError) as error:
         raise UnknownFact(
             f"{key} is damaged: {error}", "restore an older version (or delete the report of a terminated instance)"
         ) from error
-
-
-def _parse_json(body: bytes) -> Any:
-    try:
-        return json.loads(body)
-    except (ValueError, RecursionError) as error:
-        raise InvalidField(f"the document must be JSON: {error} ({len(body)} bytes)") from error
 
 
 def _parse_record(document: JsonField) -> ClusterRecord:

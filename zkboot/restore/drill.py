@@ -31,6 +31,7 @@ from zkboot.zookeeper.data import acl_repair, startup_digest_check
 from zkboot.zookeeper.data.session_reset import EPOCHS_PER_GENERATION
 from zkboot.zookeeper.file_formats import data_files, tree_summary, txnlog
 from zkboot.zookeeper.file_formats.transactions import decode_effect
+from zkboot.zxids import epoch_of
 
 FAILURE_FILE = "drill-failed"  # in node.state_dir; a failure that may not be the backup's fault leaves no marker
 MAX_PATHS_SHOWN = 10  # in an error message; the drill's log has all paths
@@ -207,7 +208,7 @@ def _start_server_and_check_tree(server: ScratchServer, manifest: Manifest, last
     folder = f"{server.data_dir}/version-2"
     expected_tree = compute_expected_tree(server.data_dir)
     began = time.monotonic()
-    server.disk.expire_sessions_and_skip_sequences(max(manifest.epoch, last_zxid >> 32) + EPOCHS_PER_GENERATION)
+    server.disk.expire_sessions_and_skip_sequences(max(manifest.epoch, epoch_of(last_zxid)) + EPOCHS_PER_GENERATION)
     unpack_seconds += time.monotonic() - began
     with files.os_errors_as_unknown_fact():
         expected_tree, rewound_zxid = _apply_rewind_to_expected_tree(expected_tree, folder, last_zxid)

@@ -26,6 +26,7 @@ from zkboot.stream.replay import DamagedStream
 from zkboot.stream.search import NoBackupBeforeRestorePoint
 from zkboot.text import format_duration
 from zkboot.zookeeper.data.session_reset import EPOCHS_PER_GENERATION
+from zkboot.zxids import epoch_of
 
 # The margin of generations for a bucket that cannot be read. An earlier restore may have skipped generations there, and its
 # cluster may have begun more since.
@@ -98,7 +99,7 @@ class NodeBackups:
                 continue
             if stream.metadata.listing_error and repository.stream_enabled:
                 leap = UNREADABLE_BUCKET_GENERATIONS
-            used += [(segment.generation, segment.last_zxid >> 32) for segment in stream.segments]
+            used += [(segment.generation, epoch_of(segment.last_zxid)) for segment in stream.segments]
             used += [(generation, 0) for generation in stream.metadata.lineage_markers]
         generations, epochs = zip(*used, strict=True)
         return max(generations) + leap, max(epochs) + leap * EPOCHS_PER_GENERATION

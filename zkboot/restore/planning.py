@@ -23,6 +23,7 @@ from zkboot.settings.loading import Settings
 from zkboot.stream import log_tails, search, shutdown_reports
 from zkboot.stream.point_in_time import LATEST, RestoreChain, RestorePoint, make_backup_only_chain
 from zkboot.world import World
+from zkboot.zxids import epoch_of
 
 PLANNED_MOVE_ADVICE = (
     "That cluster was scaled to zero then, but its later writes may never have come here, so all sessions end. If you know that "
@@ -135,7 +136,7 @@ def find_best_chain(repository: BackupRepository, restore_point: RestorePoint, c
         chain = search.find_restore_chain(repository, restore_point, cluster_id, allow_failed_drill=True)
     if restore_point.text and restore_point.zxid is not None and repository.stream_enabled and chain.stream.segments:
         newest_zxid = max(chain.last_zxid, *(segment.last_zxid for segment in chain.stream.segments))
-        if restore_point.zxid >> 32 > newest_zxid >> 32:  # the zxid may have one digit too many
+        if epoch_of(restore_point.zxid) > epoch_of(newest_zxid):  # the zxid may have one digit too many
             raise UsageError(
                 f"{restore_point.text} is of a later epoch than the last transaction in the bucket, 0x{newest_zxid:x}",
                 "check the zxid, and try again in some seconds; without --before, all is restored",

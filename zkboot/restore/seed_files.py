@@ -25,6 +25,7 @@ from zkboot.zookeeper.data.generation_file import GenerationFile
 from zkboot.zookeeper.data.quarantine import Quarantine
 from zkboot.zookeeper.data.snapshot_verifier import SnapshotVerifier
 from zkboot.zookeeper.file_formats.data_files import SnapshotInfo
+from zkboot.zxids import epoch_of
 
 OVERSIZED_STREAM_FILE = "too-large"  # in node.run_dir: the size of a stream that did not fit, and its source
 DISK_HEADROOM_BYTES = 128 << 20  # a server preallocates its logs in steps of 64 MiB
@@ -160,7 +161,7 @@ def summarize_backup_with_stream(
     identity = ClusterIdentity(cluster_id or manifest.cluster_id, generation)
     adopted = identity.cluster_id != manifest.cluster_id
     return BackupSummary(
-        manifest.name, identity, max(manifest.epoch, last_zxid >> 32), last_zxid, age_seconds, streamed=True, adopted=adopted
+        manifest.name, identity, max(manifest.epoch, epoch_of(last_zxid)), last_zxid, age_seconds, streamed=True, adopted=adopted
     )
 
 

@@ -13,6 +13,7 @@ from zkboot.stream.point_in_time import describe_gap
 from zkboot.stream.search import UPLOAD_GRACE_SECONDS
 from zkboot.stream.segments import Segment
 from zkboot.text import format_duration
+from zkboot.zxids import epoch_start_of
 
 SIZE_SAMPLE_SEGMENTS = 8  # segments that are read to estimate the size of many
 STALE_AFTER_SECONDS = 600.0  # each voter uploads at least an empty segment each minute
@@ -80,7 +81,7 @@ def _list_segments_from(repository: BackupRepository, identity: ClusterIdentity,
     """
     prefix = repository.stream_prefix
     folder = segments.build_segment_key(prefix, identity, 0, 0, 0).rpartition("/")[0] + "/"
-    for start_zxid in (max(after_zxid - segments.MAX_SEGMENT_TRANSACTIONS, after_zxid >> 32 << 32), 0):
+    for start_zxid in (max(after_zxid - segments.MAX_SEGMENT_TRANSACTIONS, epoch_start_of(after_zxid)), 0):
         listing = repository.store.list(folder, segments.build_segment_key(prefix, identity, start_zxid, 0, 0))
         nearby = list(segments.parse_segment_keys(listing.objects.items(), prefix, identity.cluster_id))
         if any(segment.after_zxid <= after_zxid <= segment.last_zxid for segment in nearby):

@@ -6,11 +6,12 @@ from typing import NamedTuple
 
 from zkboot.errors import UsageError
 from zkboot.text import SECONDS_PER_UNIT, parse_iso_time
+from zkboot.zxids import make_zxid
 
 RELATIVE_TIME_PATTERN = re.compile(r"([0-9]+) ?(s|m|h|d|sec|min|second|minute|hour|day)(?:(?<=[a-z]{3})s)?(?: ago)?")
 NUMBER_PATTERN = re.compile(r"(@?)([0-9]{9,})(\.[0-9]+)?")
 # A plain number tells by its size what it is. A zxid has its epoch above 32 bits, which Unix seconds reach only in 2106.
-ZXID_RANGE = range(1 << 32, 1 << 63)
+ZXID_RANGE = range(make_zxid(1, 0), 1 << 63)
 UNIX_MILLISECONDS_RANGE = range(
     1_500_000_000_000, 2_500_000_000_000
 )  # 2017 to 2049; the zxids of epochs 349 to 582 need their 0x

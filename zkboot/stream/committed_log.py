@@ -16,6 +16,7 @@ from zkboot.errors import DamagedData
 from zkboot.stream.segments import MAX_SEGMENT_TRANSACTIONS
 from zkboot.zookeeper.file_formats import data_files, txnlog
 from zkboot.zookeeper.file_formats.data_files import LogEntry
+from zkboot.zxids import counter_of, epoch_of
 
 AFTER_ALL_ZXIDS = 1 << 63
 BATCH_BYTES = 2 << 20
@@ -73,8 +74,10 @@ class CommittedLogReader:
         in a snapshot, the batch begins after that snapshot. Its `after_zxid` is then later than the end of the previous batch.
         """
         self.read_error = ""
-        self._served_zxid_by_epoch[served_zxid >> 32] = served_zxid
-        last_zxid = served_zxid if self.reached_zxid >> 32 == served_zxid >> 32 else self._advance_committed_zxid(served_zxid)
+        self._served_zxid_by_epoch[epoch_of(served_zxid)] = served_zxid
+        last_zxid = (
+            served_zxid if epoch_of(self.reached_zxid) == epoch_of(served_zxid) else self._advance_committed_zxid(served_zxid)
+        )
         after_zxid = self.reached_zxid
         size = 0
         payloads: list[bytes] = []
@@ -99,7 +102,7 @@ class CommittedLogReader:
                 if not self._follows_without_gap(record.zxid, previous_zxid):
                     break
                 previous_zxid = record.zxid
-                if previous_zxid <= self._served_zxid_by_epoch.get(previous_zxid >> 32, 0):
+                if previous_zxid <= self._served_zxid_by_epoch.get(epoch_of(previous_zxid), 0):
                     committed_zxid = previous_zxid
             else:  # the log has no break: what the server serves follows from all of it
                 self._committed_zxid = (
@@ -153,7 +156,7 @@ class CommittedLogReader:
         snapshot_zxid = self._find_newest_snapshot_zxid(
             zxid - 1
         )  # if that snapshot was purged, only the first epoch follows from nothing
-        return snapshot_zxid if _is_first_of_epoch(zxid) and (snapshot_zxid or zxid >> 32 == 1) else zxid - 1
+        return snapshot_zxid if _is_first_of_epoch(zxid) and (snapshot_zxid or epoch_of(zxid) == 1) else zxid - 1
 
     def _find_newest_snapshot_zxid(self, last_zxid: int) -> int:
         """Return the zxid of the newest snapshot up to `last_zxid`; 0 if there is no such snapshot."""
@@ -168,4 +171,4 @@ class CommittedLogReader:
 
 
 def _is_first_of_epoch(zxid: int) -> bool:
-    return zxid & 0xFFFFFFFF == 1
+    return counter_of(zxid) == 1

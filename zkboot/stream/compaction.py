@@ -19,6 +19,7 @@ from zkboot.stream import replay, segments
 from zkboot.stream.replay import Span
 from zkboot.stream.segments import MERGED_SERVER_ID, Segment
 from zkboot.zookeeper.file_formats import data_files
+from zkboot.zxids import epoch_of
 
 MERGE_AFTER_SECONDS = 3600.0  # by then, every server that has the segment's transactions has uploaded them
 MERGED_SEGMENT_BYTES = 8 << 20  # before compression
@@ -115,14 +116,14 @@ def _pop_segments_up_to(remaining: deque[Segment], last_zxid: int) -> Iterator[S
 
 def is_within_epoch(segment: Segment) -> bool:
     """Whether a segment begins and ends in one epoch. Other segments show which zxid an epoch follows, and are never merged."""
-    return segment.after_zxid >> 32 == segment.last_zxid >> 32
+    return epoch_of(segment.after_zxid) == epoch_of(segment.last_zxid)
 
 
 def find_contiguous_spans(sorted_segments: Iterable[Segment]) -> Iterator[Span]:
     """Yield the spans of transactions that these segments cover without a gap."""
     run: Span | None = None
     for segment in sorted_segments:
-        if run is not None and segment.after_zxid <= run.last_zxid and segment.after_zxid >> 32 == run.last_zxid >> 32:
+        if run is not None and segment.after_zxid <= run.last_zxid and epoch_of(segment.after_zxid) == epoch_of(run.last_zxid):
             run = Span(run.after_zxid, max(run.last_zxid, segment.last_zxid))
             continue
         if run is not None:

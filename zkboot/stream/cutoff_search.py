@@ -13,6 +13,7 @@ from zkboot.errors import DamagedData
 from zkboot.stream.point_in_time import LATEST, RestorePoint
 from zkboot.stream.replay import Stream
 from zkboot.stream.segments import Segment
+from zkboot.zxids import epoch_of
 
 
 class Cutoff(NamedTuple):
@@ -110,7 +111,7 @@ def _decide_cutoff_for_zxid(
     """Return the cutoff for a zxid that falls into `segment`, or between the two segments."""
     if previous and last_included < previous.last_zxid and not is_in_segment:
         # The zxid lies beyond the transactions that a restore has discarded, not at the beginning of the next generation.
-        is_same_epoch = requested_zxid >> 32 == previous.last_zxid >> 32
+        is_same_epoch = epoch_of(requested_zxid) == epoch_of(previous.last_zxid)
         return Cutoff(previous.generation, previous.last_zxid, requested_zxid - 1 if is_same_epoch else 0)
     if last_included < requested_zxid:
         return Cutoff(segment.generation, last_included)

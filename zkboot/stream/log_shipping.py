@@ -27,6 +27,7 @@ from zkboot.zookeeper.config import dynamic_config
 from zkboot.zookeeper.data.generation_file import GenerationFile
 from zkboot.zookeeper.file_formats import data_files
 from zkboot.zookeeper.protocol import four_letter_words
+from zkboot.zxids import counter_of, epoch_of, epoch_start_of
 
 LEADER_INTERVAL_SECONDS = 3.0  # with the time for the upload, the bucket lacks less than 4 s of writes
 FOLLOWER_INTERVAL_SECONDS = 3 * LEADER_INTERVAL_SECONDS
@@ -178,7 +179,7 @@ class LogShipper:
             raise UnknownFact(reader.read_error)
         previous_zxid = self._previous_served_zxid
         self._previous_served_zxid = status.zxid
-        is_epoch_start = status.zxid & 0xFFFFFFFF == 0  # a new leader names this zxid, which no transaction has
+        is_epoch_start = counter_of(status.zxid) == 0  # a new leader names this zxid, which no transaction has
         if reader.reached_zxid == start_zxid < previous_zxid < status.zxid and not is_epoch_start:
             raise UnknownFact(f"the server commits writes, but its log does not lead on from 0x{start_zxid:x}")
         if time.monotonic() - self._last_upload_at >= HEARTBEAT_INTERVAL_SECONDS and (
@@ -200,7 +201,7 @@ class LogShipper:
             batch = RecordBatch(deferred.after_zxid, batch.last_zxid, deferred.payloads + batch.payloads)
         elif deferred:
             self._upload_batch(status, deferred)
-        if self.max_defer_seconds and batch.after_zxid >> 32 == batch.last_zxid >> 32 and not batch.may_change_znodes:
+        if self.max_defer_seconds and epoch_of(batch.after_zxid) == epoch_of(batch.last_zxid) and not batch.may_change_znodes:
             self._deferred_batch = batch
         else:
             self._upload_batch(status, batch)
@@ -255,7 +256,7 @@ def seek_to_first_unsent(
         if lineage_markers.find_lineage(generation, markers) != lineage:
             continue
         after_zxid = reader.reached_zxid
-        listing_start_zxid = max(after_zxid - segments.MAX_SEGMENT_TRANSACTIONS, after_zxid >> 32 << 32)
+        listing_start_zxid = max(after_zxid - segments.MAX_SEGMENT_TRANSACTIONS, epoch_start_of(after_zxid))
         start_key = segments.build_segment_key(prefix, identity._replace(generation=generation), listing_start_zxid, 0, 0)
         uploaded = segments.parse_segment_keys(
             list_objects(f"{start_key.rpartition('/')[0]}/", start_key), prefix, identity.cluster_id

@@ -25,6 +25,7 @@ from zkboot.stream.segments import Segment
 from zkboot.zookeeper.file_formats import data_files
 from zkboot.zookeeper.file_formats.log_blocks import LogBlock
 from zkboot.zookeeper.file_formats.transactions import decode_header
+from zkboot.zxids import counter_of, epoch_of, epoch_start_of, make_zxid
 
 PARALLEL_DOWNLOADS = 8
 DAMAGED_MARKER_SUFFIX = ".damaged"  # appended to a damaged segment's key, it gives the key of the marker
@@ -52,7 +53,7 @@ class Span(NamedTuple):
     @property
     def is_gap(self) -> bool:
         """Whether the span stands for the unknown transactions before an epoch. It then ends with a zxid whose counter is 0."""
-        return self.after_zxid < self.last_zxid and self.last_zxid & 0xFFFFFFFF == 0
+        return self.after_zxid < self.last_zxid and counter_of(self.last_zxid) == 0
 
 
 class StreamMetadata(NamedTuple):
@@ -142,10 +143,10 @@ class Stream:
         The stream may lack transactions of these spans: see `truncate_at_first_gap`.
         """
         spans: list[Span] = []
-        while after_zxid >> 32 < last_zxid >> 32:
-            epoch_start = last_zxid >> 32 << 32
+        while epoch_of(after_zxid) < epoch_of(last_zxid):
+            epoch_start = epoch_start_of(last_zxid)
             spans.append(Span(epoch_start, last_zxid))
-            predecessor = self.find_zxid_before_epoch(last_zxid >> 32)
+            predecessor = self.find_zxid_before_epoch(epoch_of(last_zxid))
             if predecessor is None:
                 spans.append(Span(epoch_start - 1, epoch_start))  # a gap
                 predecessor = max(after_zxid, self._find_last_known_zxid_before(epoch_start))
@@ -173,7 +174,7 @@ class Stream:
     def find_zxid_before_epoch(self, epoch: int) -> int | None:
         """Return the zxid that the first transaction of an epoch follows; None if the stream does not show it."""
         if epoch not in self._epoch_predecessors:
-            self._epoch_predecessors[epoch] = self._read_predecessor((epoch << 32) + 1)
+            self._epoch_predecessors[epoch] = self._read_predecessor(make_zxid(epoch, 1))
         return self._epoch_predecessors[epoch]
 
     def _read_predecessor(self, first_zxid: int) -> int | None:
@@ -204,7 +205,7 @@ class Stream:
         with suppress(DamagedData):
             for record in self.read_segment(segment):
                 if record.zxid == first_zxid:
-                    return predecessor if predecessor >> 32 < first_zxid >> 32 else None
+                    return predecessor if epoch_of(predecessor) < epoch_of(first_zxid) else None
                 predecessor = record.zxid
         return None
 
@@ -344,7 +345,7 @@ def list_stream(
     if since_backup is not None and since_backup.cluster_id == cluster_id:
         zxid = (
             since_backup.last - segments.MAX_SEGMENT_TRANSACTIONS
-            if since_backup.last & 0xFFFFFFFF > segments.MAX_SEGMENT_TRANSACTIONS
+            if counter_of(since_backup.last) > segments.MAX_SEGMENT_TRANSACTIONS
             else 0
         )
         start_after_key = segments.build_segment_key(prefix, ClusterIdentity(cluster_id, since_backup.generation), zxid, 0, 0)

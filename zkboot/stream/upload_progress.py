@@ -1,9 +1,9 @@
 """Records on disk when this node last uploaded all its transactions, so that the metrics and `zkboot status` need no AWS call."""
 
-import json
 import threading
+from typing import Any
 
-from zkboot import files
+from zkboot import files, versioned_json
 from zkboot.host.clock import SystemClock
 
 SCHEMA_VERSION = 1
@@ -16,9 +16,9 @@ def get_progress_folder(run_dir: str) -> str:
 
 def write_progress(run_dir: str, zxid: int = 0, uploaded_at: float | None = None) -> None:
     """Record that all committed transactions up to `zxid` were in the bucket at `uploaded_at`, or now. Raises OSError."""
-    document = {"schema": SCHEMA_VERSION, "sent": SystemClock().monotonic() if uploaded_at is None else uploaded_at, "zxid": zxid}
+    document = {"sent": SystemClock().monotonic() if uploaded_at is None else uploaded_at, "zxid": zxid}
     files.make_folder(get_progress_folder(run_dir))
-    files.write_atomically(f"{get_progress_folder(run_dir)}/sent.json", json.dumps(document))
+    files.write_atomically(f"{get_progress_folder(run_dir)}/sent.json", versioned_json.dump(document, SCHEMA_VERSION))
 
 
 class UploadProgress:
@@ -41,10 +41,8 @@ class UploadProgress:
 
 def read_seconds_since_upload(run_dir: str) -> float | None:
     """Return the seconds since all buckets were last up to date; None if this node uploads nothing. Raises OSError."""
-    text = files.read_text(f"{get_progress_folder(run_dir)}/sent.json")
     try:
-        document = json.loads(text or "")
-        return max(SystemClock().monotonic() - float(document["sent"]), 0.0) if document["schema"] == SCHEMA_VERSION else None
+        return max(SystemClock().monotonic() - float(_read_progress(run_dir)["sent"]), 0.0)
     except (ValueError, LookupError, TypeError):
         return None
 
@@ -52,6 +50,10 @@ def read_seconds_since_upload(run_dir: str) -> float | None:
 def read_last_uploaded_zxid(run_dir: str) -> int:
     """Return the last transaction that is in every bucket; 0 if that is unknown. Raises OSError."""
     try:
-        return int(json.loads(files.read_text(f"{get_progress_folder(run_dir)}/sent.json") or "")["zxid"])
+        return int(_read_progress(run_dir)["zxid"])
     except (ValueError, LookupError, TypeError):
         return 0
+
+
+def _read_progress(run_dir: str) -> dict[str, Any]:
+    return versioned_json.parse_or_empty(files.read_text(f"{get_progress_folder(run_dir)}/sent.json"), SCHEMA_VERSION)

@@ -15,8 +15,8 @@ from typing import NamedTuple
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 
-from zkboot import files
-from zkboot.errors import NewerSchema, StaleState, UnknownFact
+from zkboot import files, versioned_json
+from zkboot.errors import StaleState, UnknownFact
 from zkboot.record import store as records
 from zkboot.tls import ca_parameters, client_ledger
 from zkboot.tls.authority import certificate_to_pem
@@ -98,12 +98,11 @@ def write_trust_list(store: StateStore, cluster: str, trust_list: ClientTrustLis
     Raises `StaleState` if the list has changed since it was read, and `UnknownFact` if the write fails.
     """
     body = {
-        "schema": SCHEMA,
         "shared": trust_list.accepts_shared_certificate,
         "cas": {name: certificate_to_pem(ca) for name, ca in trust_list.cas.items()},
     }
     return records.put_and_confirm(
-        store, build_trust_list_key(cluster), json.dumps(body, indent=1, sort_keys=True).encode(), trust_list.etag
+        store, build_trust_list_key(cluster), versioned_json.dump(body, SCHEMA, multiline=True).encode(), trust_list.etag
     )
 
 
@@ -212,9 +211,7 @@ def _read_trust_list_from_bucket(store: StateStore, cluster: str) -> ClientTrust
     if stored is None:
         return None
     try:
-        document = json.loads(stored.body)
-        if document["schema"] > SCHEMA:
-            raise NewerSchema(f"{key} has schema {document['schema']}, newer than this zkboot", "upgrade it")
+        document = versioned_json.parse(stored.body, key, SCHEMA)
         cas = {name: x509.load_pem_x509_certificate(pem.encode()) for name, pem in document["cas"].items()}
         return ClientTrustList(cas, document["shared"] is True, stored.etag)
     except (ValueError, KeyError, TypeError, AttributeError) as error:

@@ -28,6 +28,7 @@ from zkboot.upkeep.node_facts import NodeFacts, read_disk_identity, read_node_fa
 from zkboot.world import World
 from zkboot.zookeeper.config import zoo_cfg
 from zkboot.zookeeper.data import folder_contents
+from zkboot.zxids import epoch_of
 
 HOT_BACKUP_ATTEMPTS = 3  # an attempt fails if the server changes a file during the copy
 COLD_MODE = "cold"  # a value of the setting backup.mode
@@ -146,7 +147,7 @@ def confirm_existing_backup_suffices(
     This function examines this cluster's newest verified backup, and the later backups that were not read back yet.
     """
     identity = node.identity
-    local_position = identity.generation, max(start.epoch, file_set.last_zxid >> 32), file_set.last_zxid
+    local_position = identity.generation, max(start.epoch, epoch_of(file_set.last_zxid)), file_set.last_zxid
     author = node.me.instance_id
 
     def log_damage(entry: BackupEntry, damage: DamagedData) -> None:
@@ -223,7 +224,7 @@ def upload_backup(
         had_quorum=node.has_all_acknowledged_writes,
         by_volume=node.due_by_volume,
         region=node.me.scope.region,
-        epoch=max(start.epoch, written.last >> 32),
+        epoch=max(start.epoch, epoch_of(written.last)),
         extended_types=has_extended_types(settings),
         seconds=round(time.monotonic() - start.monotonic_time, 3),
         zkboot=__version__,

@@ -5,13 +5,13 @@ same time. The holder renews the lease for as long as it runs, so the lease of a
 clock. The work in the copy bucket has a separate lease, so that no backup waits for a slow copy.
 """
 
-import json
 import secrets
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
-from typing import Any, TypeVar
+from typing import TypeVar
 
+from zkboot import versioned_json
 from zkboot.errors import StaleState, UnknownFact, ZkbootError
 from zkboot.record import store as records
 from zkboot.steps import step
@@ -105,8 +105,8 @@ class Lease:
 
     def _compare_and_set(self, holder: str, etag: str) -> None:
         """Write the lease by compare-and-set. `etag` is "" if the lease's object does not exist yet."""
-        fields = {"schema": SCHEMA, "holder": holder, "upload": self.last_upload_key, "nonce": secrets.token_hex(8)}
-        self._etag = records.put_and_confirm(self._store, self._key, json.dumps(fields).encode(), etag)
+        fields = {"holder": holder, "upload": self.last_upload_key, "nonce": secrets.token_hex(8)}
+        self._etag = records.put_and_confirm(self._store, self._key, versioned_json.dump(fields, SCHEMA).encode(), etag)
 
 
 @contextmanager
@@ -143,7 +143,7 @@ def _renew_until_ended(lease: Lease, ended: threading.Event) -> None:
 def _parse_holder_and_upload(stored: StoredObject) -> tuple[str, str]:
     """Return the lease's holder ("" if there is none), and the key of the tarball whose upload began last."""
     try:
-        document: Any = json.loads(stored.body)
+        document = versioned_json.parse(stored.body, "the backup lease", SCHEMA)
         return str(document["holder"]), str(document.get("upload", ""))
     except (ValueError, LookupError, TypeError) as error:
         raise UnknownFact(

@@ -13,6 +13,7 @@ from zkboot.world import World
 from zkboot.zookeeper.config import dynamic_config
 from zkboot.zookeeper.data import folder_contents
 from zkboot.zookeeper.data.generation_file import GenerationFile
+from zkboot.zxids import counter_of
 
 
 class NodeFacts(NamedTuple):
@@ -111,7 +112,7 @@ def highest_applied_zxid(world: World, quorum: Quorum) -> int:
     """
     peers = world.server.query_stats(frozenset(server.address for server in quorum.configuration.servers))
     highest = max((peer.zxid for peer in peers.values() if peer is not None), default=folder_contents.EMPTY_DATABASE_ZXID)
-    return highest if highest & 0xFFFFFFFF else folder_contents.EMPTY_DATABASE_ZXID
+    return highest if counter_of(highest) else folder_contents.EMPTY_DATABASE_ZXID
 
 
 def read_disk_identity(settings: Settings) -> ClusterIdentity | None:

@@ -26,6 +26,7 @@ from zkboot.zookeeper.data.quarantine import Quarantine
 from zkboot.zookeeper.data.snapshot_verifier import SnapshotVerifier
 from zkboot.zookeeper.file_formats import data_files, txnlog
 from zkboot.zookeeper.process import server_service
+from zkboot.zxids import epoch_of
 
 if TYPE_CHECKING:
     from zkboot.settings.loading import Settings
@@ -199,7 +200,7 @@ class NodeDisk:
             disk = self._read_or_raise_unknown()
             if disk.state is not DiskState.DATA or disk.data is None:
                 raise ZkbootError(f"{self._data_dir} holds no data to seed from: {disk.why or disk.state.value}")
-            highest_epoch = max(disk.data.accepted_epoch, disk.data.zxid >> 32)
+            highest_epoch = max(disk.data.accepted_epoch, epoch_of(disk.data.zxid))
             if epoch < highest_epoch:
                 raise ZkbootError(
                     f"epoch {epoch} is below {highest_epoch}, which this node has already seen: it could not become leader"

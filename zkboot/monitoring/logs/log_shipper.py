@@ -5,12 +5,11 @@ buffer, and journald limits its size on the disk. While AWS does not answer, zkb
 journald deletes entries meanwhile, zkboot reports their number.
 """
 
-import json
 import time
 from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple, Protocol
 
-from zkboot import files
+from zkboot import files, versioned_json
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.monitoring.logs.batches import (
     MAX_BATCH_BYTES,
@@ -192,7 +191,7 @@ def load_position(path: str, log: LogCallback) -> JournalPosition | None:
     if text is None:
         return None
     try:
-        document = json.loads(text)
+        document = versioned_json.parse_or_empty(text)
         return JournalPosition(str(document["cursor"]), int(document["number"]), str(document["numbers"]))
     except (ValueError, KeyError, TypeError):
         log(f"{path} does not say how far the journal was sent: all of it is sent again")
@@ -204,6 +203,6 @@ def save_position(path: str, position: JournalPosition | None) -> None:
     if position is None:
         return
     try:
-        files.write_atomically(path, json.dumps({"schema": 1, **position._asdict()}))
+        files.write_atomically(path, versioned_json.dump(position._asdict()))
     except OSError as error:
         raise ZkbootError(f"{path}: how far the journal was sent cannot be written: {error.strerror}") from error

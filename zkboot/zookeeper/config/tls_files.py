@@ -5,12 +5,12 @@ raise OSError.
 """
 
 import errno
-import json
 import math
 import os
 from typing import NamedTuple
 
-from zkboot import files
+from zkboot import files, versioned_json
+from zkboot.errors import NewerSchema
 from zkboot.model import TlsStage
 
 SCHEMA = 1
@@ -46,13 +46,13 @@ def read_state(conf_dir: str) -> TlsState | None:
     if (text := files.read_text(path)) is None:
         return None
     try:
-        fields = json.loads(text)
+        fields = versioned_json.parse(text, path, SCHEMA)
         level = fields["level"]
         return TlsState(
             None if level is None else TlsStage(level), fields["ends"], fields["made_for"], fields.get("renew_by", math.inf)
         )
-    except (ValueError, KeyError, TypeError) as error:
-        raise OSError(errno.EINVAL, "zkboot did not write this content: replace this instance", path) from error
+    except (NewerSchema, ValueError, KeyError, TypeError) as error:
+        raise OSError(errno.EINVAL, "this version of zkboot did not write this content: replace this instance", path) from error
 
 
 def days_until_expiry(conf_dir: str, now: float) -> float | None:
@@ -81,4 +81,4 @@ def write_files(conf_dir: str, tls_state: TlsState, pem_files: PemFiles | None =
                 # A server loads this file and members.pem in two threads. If both changed at once, it may still use the former
                 # certificate. A new modification time makes the server load both files again.
                 os.utime(f"{folder}/{name}")
-    files.write_atomically(f"{folder}/held.json", json.dumps({"schema": SCHEMA, **tls_state._asdict()}, indent=1) + "\n")
+    files.write_atomically(f"{folder}/held.json", versioned_json.dump(tls_state._asdict(), SCHEMA, multiline=True))

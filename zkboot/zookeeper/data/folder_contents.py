@@ -17,6 +17,7 @@ from zkboot.errors import DamagedData, UnknownFact
 from zkboot.zookeeper.data import acl_repair, suspect_snapshots
 from zkboot.zookeeper.data.snapshot_verifier import SnapshotVerifier
 from zkboot.zookeeper.file_formats import data_files, log_blocks, txnlog
+from zkboot.zxids import counter_of, epoch_of
 
 MAX_READ_ATTEMPTS = 3
 CURRENT_EPOCH_FILE = "currentEpoch"
@@ -274,7 +275,7 @@ class DataFolderReader:
 
     def _read_and_check_epochs(self, last_zxid: int) -> tuple[int, int, str]:
         """Return the current and the accepted epoch as a server would read them, and the reason why it could not start, or ""."""
-        epoch = max(last_zxid, 0) >> 32
+        epoch = epoch_of(max(last_zxid, 0))
         try:
             current = self._read_epoch_file(CURRENT_EPOCH_FILE, epoch)
             accepted = self._read_epoch_file(ACCEPTED_EPOCH_FILE, epoch)
@@ -312,7 +313,7 @@ def is_next_zxid(zxid: int, previous_zxid: int, damaged_snapshot_zxids: Iterable
     """
     if any(previous_zxid < snapshot_zxid < zxid for snapshot_zxid in damaged_snapshot_zxids):
         return False
-    return zxid == previous_zxid + 1 or (zxid >> 32 > previous_zxid >> 32 and zxid & 0xFFFFFFFF == 1)
+    return zxid == previous_zxid + 1 or (epoch_of(zxid) > epoch_of(previous_zxid) and counter_of(zxid) == 1)
 
 
 def detect_missing_log_end(damaged_snapshot_zxids: list[int], last_zxid: int, log_folder: str) -> DamagedData | None:

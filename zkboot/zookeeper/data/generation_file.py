@@ -4,13 +4,12 @@
 zkboot began to build a seed from the node's own data.
 """
 
-import json
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any, NamedTuple
 
-from zkboot import files
-from zkboot.errors import NewerSchema, UnknownFact
+from zkboot import files, versioned_json
+from zkboot.errors import UnknownFact
 from zkboot.model import ClusterIdentity, Configuration, Disk, DiskData, DiskState
 from zkboot.zookeeper.config import dynamic_config
 from zkboot.zookeeper.data.folder_contents import FolderContents
@@ -29,13 +28,9 @@ def read_versioned_json(path: str) -> dict[str, Any] | None:
     if text is None:
         return None
     try:
-        document = json.loads(text)
-        schema = document.get("schema", SCHEMA)
-    except (ValueError, AttributeError) as error:
+        return versioned_json.parse(text, path, SCHEMA)
+    except ValueError as error:
         raise UnknownFact(f"{path}: zkboot did not write this file ({error}); an operator must check it") from error
-    if schema > SCHEMA:
-        raise NewerSchema(f"{path} has schema {schema}, newer than this zkboot:", "upgrade it")
-    return dict(document)
 
 
 class GenerationFile(NamedTuple):
@@ -63,11 +58,10 @@ class GenerationFile(NamedTuple):
 
     def write(self, data_dir: str) -> None:
         fields = {
-            "schema": SCHEMA,
             **self.identity._asdict(),
             **{name: value for name, value in self._asdict().items() if name != "identity"},
         }
-        files.write_atomically(f"{data_dir}/{GENERATION_FILE}", json.dumps(fields, sort_keys=True, indent=1) + "\n")
+        files.write_atomically(f"{data_dir}/{GENERATION_FILE}", versioned_json.dump(fields, SCHEMA, multiline=True))
 
     @staticmethod
     def remove(data_dir: str) -> None:
@@ -113,7 +107,6 @@ class SeedBuildJournal(NamedTuple):
         """Store the disk's state. If an earlier build is unfinished, `disk` is the state before that earlier build."""
         assert disk.data is not None
         fields = {
-            "schema": SCHEMA,
             "target": target,
             "identity": disk.identity,
             "server_id": disk.server_id,
@@ -124,7 +117,7 @@ class SeedBuildJournal(NamedTuple):
             "committed": _config_to_text(disk.data.committed),
             "pending": _config_to_text(disk.data.pending),
         }
-        files.write_atomically(f"{data_dir}/{BUILD_FILE}", json.dumps(fields, sort_keys=True, indent=1) + "\n")
+        files.write_atomically(f"{data_dir}/{BUILD_FILE}", versioned_json.dump(fields, SCHEMA, multiline=True))
 
     @staticmethod
     def remove(data_dir: str) -> None:

@@ -4,12 +4,11 @@ The node state only saves work and measures time, so no cycle fails because of t
 the file is in `node.run_dir`, which is in memory: its timers must go on, because they count the time until a replacement.
 """
 
-import json
 from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any
 
-from zkboot import files
+from zkboot import files, versioned_json
 from zkboot.settings.keys import Node
 
 STATE_FILE = "state.json"
@@ -20,15 +19,14 @@ def read_node_state(node: Node) -> dict[str, Any]:
     """Return the node state; {} if the file is missing or damaged. All timers then start again from now."""
     try:
         text = files.read_text(f"{node.run_dir}/{FALLBACK_STATE_FILE}") or files.read_text(f"{node.state_dir}/{STATE_FILE}")
-        state = json.loads(text or "{}")
     except (OSError, ValueError):
         return {}
-    return state if isinstance(state, dict) and state.get("schema", 1) == 1 else {}
+    return versioned_json.parse_or_empty(text)
 
 
 def write_node_state(node: Node, state: Mapping[str, object]) -> None:
     """Write the node state to `node.state_dir`, or else to `node.run_dir`. Raises OSError if neither folder can be written."""
-    text = json.dumps(state, sort_keys=True, indent=1) + "\n"
+    text = versioned_json.dump(state, multiline=True)
     with suppress(OSError):
         files.make_folder(node.state_dir)
         files.write_atomically(f"{node.state_dir}/{STATE_FILE}", text)

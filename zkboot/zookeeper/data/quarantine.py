@@ -10,14 +10,13 @@ manifest, whose name tells the entry's state:
 Configuration files may be on another file system. So they are copied, without the super digest, before they are removed.
 """
 
-import json
 import os
 import shutil
 import time
 from collections.abc import Iterator
 from typing import Any
 
-from zkboot import files
+from zkboot import files, versioned_json
 from zkboot.errors import UnknownFact
 from zkboot.model import ClusterIdentity, QuarantineEntry
 from zkboot.zookeeper.config import dynamic_config, zoo_cfg
@@ -99,7 +98,6 @@ class Quarantine:
     def _write_manifest(self, entry: QuarantineEntry, manifest_name: str) -> None:
         identity = entry.identity
         fields = {
-            "schema": SCHEMA,
             "cluster_id": identity.cluster_id if identity else None,
             "generation": identity.generation if identity else None,
             "current_epoch": entry.current_epoch,
@@ -107,7 +105,7 @@ class Quarantine:
             "damaged": entry.damaged,
         }
         files.write_atomically(
-            f"{self._folder}/{entry.name}/{manifest_name}", json.dumps(fields, sort_keys=True, indent=1) + "\n"
+            f"{self._folder}/{entry.name}/{manifest_name}", versioned_json.dump(fields, SCHEMA, multiline=True)
         )
 
     def begin_moving_entry_back(self, name: str) -> None:

@@ -19,6 +19,7 @@ from zkboot.zookeeper.data.quarantine import Quarantine
 from zkboot.zookeeper.data.snapshot_verifier import SnapshotVerifier
 from zkboot.zookeeper.file_formats import data_files, log_blocks, znode_tree
 from zkboot.zookeeper.file_formats.transactions import CREATE, DELETE, INT, MULTI, TXN_HEADER_STRUCT
+from zkboot.zxids import epoch_of, make_zxid
 
 SEQUENCE_SKIP_PER_GENERATION = 100_000  # twice the numbers that 5,000 writes a second use in the 10 s that the stream may lack
 EPOCHS_PER_GENERATION = 65_536  # each generation begins at least this many epochs above all before it
@@ -108,7 +109,7 @@ class SessionsAndCounters:
         The counters skip once for each generation in between, because each of them may have begun from the same data. They are
         changed in place, because a tree may have millions of parents.
         """
-        increment = SEQUENCE_SKIP_PER_GENERATION * max((epoch - (self.last_zxid >> 32)) // EPOCHS_PER_GENERATION, 1)
+        increment = SEQUENCE_SKIP_PER_GENERATION * max((epoch - epoch_of(self.last_zxid)) // EPOCHS_PER_GENERATION, 1)
         for path in list(self.sequence_counters):
             if (path + b"/").startswith(b"/zookeeper/"):
                 del self.sequence_counters[path]
@@ -131,7 +132,7 @@ def write_reset_log(
     `skip_sequence_numbers`, only the sessions end. Pass `disk_contents` if they were read already. Raises Damaged, UnknownFact,
     OSError.
     """
-    first_zxid = (epoch << 32) + 1
+    first_zxid = make_zxid(epoch, 1)
     logs = data_files.list_data_files(f"{node.log_dir}/version-2", data_files.LOG_PREFIX)
     if logs and logs[-1].zxid >= first_zxid:
         return ""

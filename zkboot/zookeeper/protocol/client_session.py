@@ -4,7 +4,6 @@ No call waits forever, even if there is no quorum. All requests of a session sha
 most the same time again.
 """
 
-import json
 import logging
 import socket
 import time
@@ -15,7 +14,8 @@ from typing import TYPE_CHECKING, Any
 from kazoo import exceptions
 from kazoo.security import make_acl, make_digest_acl
 
-from zkboot.errors import NewerSchema, StaleState, UnknownFact, ZkbootError
+from zkboot import versioned_json
+from zkboot.errors import StaleState, UnknownFact, ZkbootError
 from zkboot.model import ClusterIdentity, Configuration, Reconfiguration
 from zkboot.node_protocols import ConfigurationAndIdentity
 from zkboot.zookeeper.config import dynamic_config
@@ -113,7 +113,7 @@ class Session:
         Raises UnknownFact and Stale. Raises ZkbootError if the znode names neither the cluster of `identity` nor the cluster of
         `former_identity`.
         """
-        body = json.dumps({"schema": IDENTITY_SCHEMA, **identity._asdict()}, sort_keys=True).encode()
+        body = versioned_json.dump(identity._asdict(), IDENTITY_SCHEMA).encode()
         world_readable = [make_acl("world", "anyone", read=True)]  # the super user may write without an entry
         try:
             self.await_result(self.client.create_async(IDENTITY_ZNODE, body, acl=world_readable))
@@ -259,9 +259,7 @@ def open_session(
 def parse_identity(body: bytes) -> ClusterIdentity:
     """Parse the content of the identity znode. Raises NewerSchema, and UnknownFact if zkboot did not write the content."""
     try:
-        fields = json.loads(body)
-        if fields["schema"] > IDENTITY_SCHEMA:
-            raise NewerSchema(f"{IDENTITY_ZNODE} has schema {fields['schema']}, newer than this zkboot:", "upgrade it")
+        fields = versioned_json.parse(body, IDENTITY_ZNODE, IDENTITY_SCHEMA)
         return ClusterIdentity(str(fields["cluster_id"]), int(fields["generation"]))
     except (ValueError, KeyError, TypeError) as error:
         raise UnknownFact(f"{IDENTITY_ZNODE} holds content that zkboot did not write: {body[:80]!r}") from error

@@ -19,6 +19,7 @@ from zkboot.node_protocols import ServerStats
 from zkboot.settings.keys import Settings
 from zkboot.zookeeper.config import dynamic_config, tls_files
 from zkboot.zookeeper.protocol import four_letter_words
+from zkboot.zxids import epoch_of
 
 PROBE_ZNODE = b"/zkboot/none"
 CONNECT_REQUEST = struct.pack(">iqiqi16s?", 0, 0, 30_000, 0, 16, b"", False)  # a new session of 30 s
@@ -75,7 +76,7 @@ def _has_diverged_from_leader(settings: Settings, address: str) -> bool:
             return False
         probes.append(probe)
         mismatch_counts.append(probe.mismatches)
-    if len({probe.zxid >> 32 for probe in probes}) > 1:  # there was an election, perhaps after a restart that reset a counter
+    if len({epoch_of(probe.zxid) for probe in probes}) > 1:  # there was an election, perhaps after a restart that reset a counter
         return False
     leader_before, member_before, member_after, leader_after = mismatch_counts
     return member_after - member_before > leader_after - leader_before >= 0
