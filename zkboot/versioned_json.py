@@ -41,6 +41,6 @@ def parse(body: bytes | str, source: str, newest_schema: int = FIRST_SCHEMA) -> 
 def parse_or_empty(body: bytes | str | None, newest_schema: int = FIRST_SCHEMA) -> dict[str, Any]:
     """Return the fields of a document that zkboot can do without; {} if it is missing, damaged or of a newer schema."""
     try:
-        return parse(body or "", "", newest_schema)
+        return {name: value for name, value in parse(body or "", "", newest_schema).items() if name != "schema"}
     except (ValueError, NewerSchema):
         return {}

@@ -9,9 +9,8 @@ from tests.lab.machines import LOG_FILES, Machine
 from tests.lab.region import Region
 
 ZKBOOT_LINE_PATTERN = re.compile(r"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ) (.*)")  # a line of zkboot
-MACHINE_EVENT_PATTERN = re.compile(
-    r"(\d\d:\d\d:\d\d\.\d+) (?!recover ended with \d)(.*)"
-)  # an event of the machine, with a time of today
+# Matches an event of the machine, with a time of today.
+MACHINE_EVENT_PATTERN = re.compile(r"(\d\d:\d\d:\d\d\.\d+) (?!recover ended with \d)(.*)")
 MAX_LINE_CHARACTERS = 300  # longest sentence that is printed, in characters
 
 

@@ -147,9 +147,8 @@ class Namespaces:
 
     def plug(self, init: RunningInit, address: str) -> None:
         assert init.stdin is not None
-        forking = os.readlink(
-            f"/proc/{state_and_parent(init.pid)[1]}/ns/net"
-        )  # after the first region, this is not the thread's own
+        # After the first region, this is not the thread's own.
+        forking = os.readlink(f"/proc/{state_and_parent(init.pid)[1]}/ns/net")
         while os.readlink(f"/proc/{init.pid}/ns/net") == forking:
             os.sched_yield()
         self.wire(init.pid, address)

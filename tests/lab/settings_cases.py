@@ -28,11 +28,11 @@ INVALID_VALUES: Mapping[str, tuple[Any, str]] = {
     "node.state_dir": ("/", "must be an absolute path without .. or a slash at its end, not "),
     "node.volume": (
         "/mnt",
-        "volume must be a folder above data_dir (/var/lib/zookeeper/data), because the archives are there too",
+        "volume must be a folder above data_dir (/var/lib/zookeeper/data), because the quarantine is there too",
     ),
     "node.log_volume": (
         "/var/lib/zookeeper/log",
-        "log_volume must be a folder above data_log_dir (/var/lib/zookeeper/data), because the archives are there too",
+        "log_volume must be a folder above data_log_dir (/var/lib/zookeeper/data), because the quarantine is there too",
     ),
     "node.service": ("upstart", 'must be "systemd" or "process", not "upstart"'),
     "node.zookeeper_home": ("", "must be an absolute path without .. or a slash at its end, not "),

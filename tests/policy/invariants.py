@@ -2,7 +2,8 @@
 
 Each invariant is a function of (facts, decision). Its docstring is its English sentence. An invariant is checked only for
 decisions with its actions, or for every decision if it names no actions.
-This file and `among.py` say what must *not* happen. `progress.py` and `progress_alone.py` say what must happen. `reasons.py` says
+This file and `quorum_invariants.py` say what must *not* happen. `progress.py` and `progress_alone.py` say what must happen.
+`reasons.py` says
 what a reason must name. `proof.py` collects all of them in `INVARIANTS`.
 """
 
@@ -80,7 +81,7 @@ def a_torn_log_is_mended_first(f: Facts, d: Decision) -> bool:
 
 @invariant(*Action)
 def nobody_waits_for_a_damaged_disk(f: Facts, d: Decision) -> bool:
-    """Without a quorum, a stopped server's damaged disk is archived if its report says `data`. No other disk is."""
+    """Without a quorum, a stopped server's damaged disk is quarantined if its report says `data`. No other disk is."""
     known = f.seen.quorum is None and not f.unknown.keys() & {"record", "reports"} and not (f.record and f.record.intent)
     may = known and f.disk.state is DiskState.DAMAGED and not f.disk.has_torn_log and not f.running
     return (
@@ -145,7 +146,7 @@ def an_unknown_fact_decides_nothing(f: Facts, d: Decision) -> bool:
 
 @invariant(Action.CREATE)
 def a_first_creation_knows_that_no_witness_exists(f: Facts, d: Decision) -> bool:
-    """Without a record, no cluster is created while it is unknown whether a witness of an older ensemble exists."""
+    """Without a record, no cluster is created while it is unknown whether an earlier ensemble has left traces."""
     return f.record is not None or "witnesses" not in f.unknown
 
 

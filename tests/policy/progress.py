@@ -1,8 +1,8 @@
 """Invariants of what must happen. A policy that only waits would break none of the other invariants."""
 
-from tests.policy.among import change_of
 from tests.policy.facts import Facts, tolerance, voters_of
 from tests.policy.invariants import conflicting, invariant
+from tests.policy.quorum_invariants import change_of
 from zkboot.model import Action, Decision, DiskState, GenerationState, Role, Unknown
 from zkboot.policy.terms import CONDITION_AWAITING_SECOND_JOINER, CONDITION_NO_QUORUM
 

@@ -8,7 +8,7 @@ from functools import partial
 from itertools import islice
 from typing import NamedTuple
 
-from tests.policy import among, progress, progress_alone, reasons, rolling
+from tests.policy import progress, progress_alone, quorum_invariants, reasons, rolling
 from tests.policy.facts import Facts
 from tests.policy.invariants import ALL, breaks, by_action
 from tests.policy.scenery import Situation, observe, oddness, story
@@ -17,7 +17,8 @@ from zkboot.model import Decision
 from zkboot.policy import decide_by_table
 from zkboot.policy.table import Row
 
-assert among and progress and progress_alone and reasons and rolling  # these imports add their invariants to ALL
+# These imports add their invariants to ALL.
+assert quorum_invariants and progress and progress_alone and reasons and rolling
 INVARIANTS = tuple(i for i, _ in ALL)
 TOTAL = "decide_is_total"
 

@@ -1,8 +1,8 @@
 """Invariants of the sentences: each reason names the facts on which it rests."""
 
-from tests.policy.among import change_of
 from tests.policy.facts import Facts
 from tests.policy.invariants import conflicting, invariant
+from tests.policy.quorum_invariants import change_of
 from zkboot.model import Action, Decision, DiskState, GenerationState, Unknown
 from zkboot.policy.terms import CONDITION_NO_QUORUM_SEEN
 

@@ -135,9 +135,8 @@ def test_an_interrupt_stops_all_that_was_started_and_leaves_nothing(tmp_path: Pa
         region = running.region()
         running.until("something of it runs", running.left)
         servers, machines = servers_of(region), list(region.glob("i-*"))
-        before = {
-            path for pid in servers for path in Path("/tmp").glob(f"hsperfdata_*/{pid}")
-        }  # these files belong to another Java process that was killed long ago
+        # These files belong to another Java process that was killed long ago.
+        before = {path for pid in servers for path in Path("/tmp").glob(f"hsperfdata_*/{pid}")}
         running.process.send_signal(signal.SIGINT)
         assert running.ended() == 130, running.text
         assert running.text.splitlines()[-1].startswith("stopped: ")

@@ -81,7 +81,7 @@ def test_a_member_that_promised_a_later_epoch_joins_again(zk: Group) -> None:
     """
     follower = zk.followers()[0]
     promised = follower.root / "vol/data/version-2/acceptedEpoch"
-    joins = r"its disk has accepted epoch \d+, and the leader's is \d+: the disk is archived, and the server joins again"
+    joins = r"its disk has accepted epoch \d+, and the leader's is \d+: the disk is quarantined, and the server joins again"
     with assert_no_write_lost(zk), expect_log_line(zk.region, joins, follower):
         follower.power_cut()
         promised.write_text(str(int(promised.read_text()) + 2))
@@ -100,7 +100,7 @@ def test_a_member_whose_disk_is_damaged_beneath_its_server_joins_again(zk: Group
     with assert_no_write_lost(zk), expect_log_line(zk.region, leaves, follower):
         damage_logs(follower.root / "vol")
         force_full_check(follower)
-        zk.wait_until(lambda: quarantined_zxids(follower) != before, "the damaged disk is archived")
+        zk.wait_until(lambda: quarantined_zxids(follower) != before, "the damaged disk is quarantined")
         zk.wait_serving(3)
 
 

@@ -48,9 +48,8 @@ def test_a_member_that_read_the_record_right_before_the_command_is_woken_again(z
     For this member all is well, and its next turns would be quick checks only.
     """
     generation = read_cluster_record(zk)["generation"]
-    late, chosen = sorted(
-        zk.followers(), key=lambda machine: claimed_server_id(zk, machine)
-    )  # the follower with the higher id leads next
+    # The follower with the higher id leads next.
+    late, chosen = sorted(zk.followers(), key=lambda machine: claimed_server_id(zk, machine))
     chosen.stop_at_step("before:intend:pause")
     command = chosen.start_zkboot("reseed", "--replace-live", *CONFIRM)
     zk.wait_until(lambda: chosen.stopped_at_step, "the command is typed")

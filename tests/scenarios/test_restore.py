@@ -38,7 +38,7 @@ def test_a_backup_replaces_what_serves_and_applications_stay_correct(zk: Group) 
         judge.wait_working()
         done = typing.zkboot("restore", name, "--replace-live", *CONFIRM, timeout=LONG_TIMEOUT_SECONDS)
         assert done.returncode == 0, done.stdout
-        assert re.search(r"it stays in their archives", done.stdout), done.stdout
+        assert re.search(r"it stays in their quarantine", done.stdout), done.stdout
         assert re.search(r"restored at 0x[0-9a-f]+ from backup \w+ \(", done.stdout.splitlines()[-1]), done.stdout
         with assert_no_write_lost(zk):
             zk.wait_serving(3, LONG_TIMEOUT_SECONDS)

@@ -74,7 +74,7 @@ def test_a_joiner_restarts_before_it_is_let_in_and_after(tmp_path: Path) -> None
         now = one.server.read_configuration_and_identity(one.address).configuration
         two.follow(now)
         two.kill()
-        with pytest.raises(ZkbootError, match="archive it first"):
+        with pytest.raises(ZkbootError, match="move that data into quarantine first"):
             two.disk.build_joiner(IDENTITY._replace(generation=2), 2, Configuration(0, (*now.servers, two.line(Role.OBSERVER))))
         two.follow(now)
         one.server.reconfigure(one.address, PASSWORD, Reconfiguration((two.line(),), (), now.version))

@@ -19,7 +19,7 @@ from zkboot.restore.seed_files import SeedDiskTooSmall
     [
         ("whole", Action.START, "started server"),
         ("torn", Action.REPAIR_LOG, "it is mended"),
-        ("damaged", Action.QUARANTINE, "(log.1: checksum): its data is moved to an archive in /var/lib/zookeeper/archive"),
+        ("damaged", Action.QUARANTINE, "(log.1: checksum): its data is moved into quarantine in /var/lib/zookeeper/archive"),
     ],
 )
 def test_all_servers_are_stopped(directed: Director, paused: bool, disk: str, action: Action, said: str) -> None:

@@ -196,9 +196,9 @@ WRONG = {
         }""",
         'settings: zookeeper.extra.sslQuorum: zkboot writes it itself with tls = "on": remove it; '
         "node.volume: volume must be a folder above data_dir (/data/zookeeper), "
-        "because the archives are there too, not /var/lib/zookeeper; "
+        "because the quarantine is there too, not /var/lib/zookeeper; "
         "node.log_volume: log_volume must be a folder above data_log_dir (/data/log), "
-        "because the archives are there too, not /var/lib/zookeeper/log; "
+        "because the quarantine is there too, not /var/lib/zookeeper/log; "
         "zookeeper.client_port: client_port and quorum_port are both 2181: "
         "no instance could boot with these settings.",
     ),

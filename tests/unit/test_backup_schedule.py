@@ -174,9 +174,8 @@ def stored(holder: str, age: float) -> StoredObject:
 
 def test_a_lease_is_free_when_nobody_renews_it() -> None:
     assert lease.can_acquire_lease(None, "i-1") and lease.can_acquire_lease(stored("", 0), "i-1")
-    assert lease.can_acquire_lease(
-        stored("i-1", 0), "i-1"
-    )  # a killed zkboot of the same node held it; the node's lock prevents two at once
+    # A killed zkboot of the same node held it; the node's lock prevents two at once.
+    assert lease.can_acquire_lease(stored("i-1", 0), "i-1")
     assert not lease.can_acquire_lease(stored("i-2", lease.LEASE_TTL_SECONDS), "i-1")
     assert lease.can_acquire_lease(stored("i-2", lease.LEASE_TTL_SECONDS + 1), "i-1")
     with pytest.raises(UnknownFact, match="delete this object"):

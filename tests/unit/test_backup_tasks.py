@@ -151,9 +151,8 @@ def test_the_timer_verifies_a_backup_whose_maker_died_before_it_read_it_back(mem
 @pytest.mark.parametrize("task", [tasks.run_scheduled_backup, tasks.run_manual_backup])
 def test_only_a_new_backup_ends_a_gap_in_the_stream(member: Member, task: Any) -> None:
     member.run(task)
-    member.quorum = (
-        member.quorum if task is tasks.run_scheduled_backup else None
-    )  # with a quorum, the backup would become current
+    # With a quorum, the backup would become current.
+    member.quorum = member.quorum if task is tasks.run_scheduled_backup else None
     assert member.run(task, DAY) == [0] and member.known_gap
     member.write()
     assert member.run(task, DAY) == [0, 1] and member.known_gap == ""

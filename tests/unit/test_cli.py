@@ -500,10 +500,11 @@ def test_backing_out_at_the_prompt_says_that_nothing_was_done(typed: bytes, code
     shown = b""
     while b"to go on: " not in shown:
         shown += os.read(terminal, 4096)
+    # Between Python's question and its reading, a signal would be missed.
     while processes.state_and_parent(child)[0] not in (
         "S",
         "Z",
-    ):  # between Python's question and its reading, a signal would be missed
+    ):
         time.sleep(0.01)
     os.write(terminal, typed)
     with suppress(OSError):  # Linux reports this if the other side has closed the terminal

@@ -146,7 +146,7 @@ def test_all_problems_are_named_at_once_with_file_line_and_key(write) -> None:
         f"{path}:20: zookeeper.extra.DigestAuthenticationProvider.digestAlg: zkboot logs in with its own digest to change "
         "the members, and this login would fail; remove it",
         f"{path}:23: node.volume: volume must be a folder above data_dir (/var/lib/zookeeper/data), "
-        "because the archives are there too, not /mnt",
+        "because the quarantine is there too, not /mnt",
     ]
 
 

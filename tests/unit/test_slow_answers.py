@@ -1,4 +1,4 @@
-"""A late or huge answer to `mntr` says nothing against a server. Its story is in tests/servers/gray/test_pulse.py."""
+"""A late or huge answer to `mntr` says nothing against a server. Its story is in tests/servers/gray/test_health_probe.py."""
 
 import socketserver
 import threading

@@ -79,11 +79,12 @@ class Bucket:
         ([], StreamExtent(10, None), "the stream has nothing after 0xa"),
         ([(2, 8, 1, 30.0)], StreamExtent(10, None), "the stream has nothing after 0xa"),
         ([(5, 20, 1, 7200.0)], StreamExtent(20, 7200.0), "the stream ends at 0x14, 2 h ago"),
+        # Its parts are old.
         (
             [(5, 20, segments.MERGED_SERVER_ID, 9.0)],
             StreamExtent(20, None),
             "the stream has nothing after 0x14",
-        ),  # its parts are old
+        ),
     ],
 )
 def test_how_far_it_goes_on(written: list[tuple[int, int, int, float]], expected: StreamExtent, gap: str) -> None:

@@ -292,7 +292,7 @@ def test_builders_refuse_data_in_the_way(folders: Folders) -> None:
         lambda: folders.disk.build_empty_seed(OLD, 1, ALONE, 0),
         lambda: folders.disk.build_joiner(NEW, 1, THREE),
     ):
-        with pytest.raises(ZkbootError, match="archive it first"):
+        with pytest.raises(ZkbootError, match="move that data into quarantine first"):
             act()
     assert folders.disk.inspect() == FULL
     with pytest.raises(ZkbootError, match="below"):
@@ -645,9 +645,8 @@ def test_a_damaged_disk_without_one_whole_transaction_is_archived_and_told(folde
     write_log(folders.log / "version-2", [E1 + 1]).write_bytes(b"no log at all" * 9)
     damaged = folders.disk.inspect()
     assert damaged.state is DiskState.DAMAGED and damaged.data is not None
-    stopped = Report(
-        "i-1", "10.0.0.1", ReportedState.STOPPED, None, None, 0, damaged.data.trimmed_for_report, ()
-    )  # for an operator command
+    # For an operator command.
+    stopped = Report("i-1", "10.0.0.1", ReportedState.STOPPED, None, None, 0, damaged.data.trimmed_for_report, ())
     assert json_format.report_from_json(json_format.report_to_json(stopped), "a report") == stopped
     made = folders.disk.quarantine_data()
     assert made is not None and made.damaged and made.name.startswith("0-")

@@ -54,9 +54,8 @@ def prepare_tls(context: ActionContext, record: ClusterRecord | None) -> str:
 
 
 def write_server_config(context: ActionContext, super_password: str | None) -> None:
-    znode_count = (
-        context.view.quorum.znodes if context.view.quorum else 0
-    )  # a new member has no tree yet, and may never be started again
+    # A new member has no tree yet, and may never be started again.
+    znode_count = context.view.quorum.znodes if context.view.quorum else 0
     with step("configure"):
         context.world.disk.write_server_config(
             compute_super_digest(super_password) if super_password else None, context.decision.aside, znode_count

@@ -54,7 +54,7 @@ def join_ensemble(context: ActionContext) -> str | None:
     # The promise is cleared last: without it, the server could start from an old volume while AWS cannot be reached.
     clear_promise_on_disk(context)
     configure_and_start_server(context, super_password)
-    quarantine_note = " (old data archived)" if must_quarantine else ""
+    quarantine_note = " (old data quarantined)" if must_quarantine else ""
     disk_note = f"; {disk.why}" if disk.state is DiskState.EMPTY and disk.why else ""
     return f"{context.decision.reason}: server {server_id} started{quarantine_note}{disk_note}{tls_note}"
 

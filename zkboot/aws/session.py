@@ -255,7 +255,9 @@ def _advise_on_client_error(error: ClientError, action: str, retry_advice: str) 
     code = get_error_code(error)
     status = get_http_status(error)
     if code == "InvalidObjectState":
-        return "a rule of the bucket has archived the object: restore it (aws s3api restore-object), and delete that rule"
+        return (
+            "a lifecycle rule has moved the object to cold storage: restore it (aws s3api restore-object), and delete that rule"
+        )
     if code in ACCESS_DENIED_CODES and "kms:" in _describe_client_error(error):
         return "the instance role needs this permission for the key, in its own policies and in the key's policy"
     if code in ACCESS_DENIED_CODES or (status == 403 and code not in AUTHENTICATION_ERROR_CODES):

@@ -128,7 +128,7 @@ def has_all_acknowledged_writes(entry: BackupEntry, manifest: Manifest) -> bool:
 
 
 def load_manifest(store: ObjectStore, prefix: str, name: str) -> Manifest:
-    """Read the manifest of a backup that was listed. Raises Damaged, UnknownFact, NewerSchema."""
+    """Read the manifest of a backup that was listed. Raises DamagedData, UnknownFact, NewerSchema."""
     key = f"{prefix}{name}{MANIFEST_SUFFIX}"
     body = store.get(key)
     if body is None:

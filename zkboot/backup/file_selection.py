@@ -25,9 +25,8 @@ LOG_END_READ_ATTEMPTS = 40  # a server may be writing the end of the log
 RETRY_DELAY_SECONDS = 0.05
 LOG_CATCH_UP_TIMEOUT_SECONDS = 30.0  # how long a server may take to write all acknowledged transactions into its log
 
-DamagedSnapshotCache = dict[
-    tuple[str, int, int], DamagedData
-]  # by path, size and mtime, so that no damaged snapshot is read twice
+# The key is the path, size and mtime, so that no damaged snapshot is read twice.
+DamagedSnapshotCache = dict[tuple[str, int, int], DamagedData]
 
 
 class DataFolders(NamedTuple):
@@ -61,9 +60,9 @@ class BackupFileSet(NamedTuple):
 def open_consistent_files(folders: DataFolders, min_zxid: int, skip_suspect_snapshots: bool = False) -> Iterator[BackupFileSet]:
     """Open a consistent set of files that reaches at least `min_zxid`. The files stay open until the context ends.
 
-    A `min_zxid` below 0 means that the required zxid is unknown, and that any intact set is enough. Raises Damaged with file and
-    offset if there is no intact set. Raises UnknownFact if the files change faster than they can be read, if they cannot be read,
-    or if they do not reach `min_zxid` in time.
+    A `min_zxid` below 0 means that the required zxid is unknown, and that any intact set is enough. Raises DamagedData with file
+    and offset if there is no intact set. Raises UnknownFact if the files change faster than they can be read, if they cannot be
+    read, or if they do not reach `min_zxid` in time.
 
     The set begins with an older snapshot if the newest lacks ACL lists or, with `skip_suspect_snapshots`, if the newest is
     suspect. That needs logs that reach as far from the older snapshot. Otherwise the newest snapshot is used, because any backup
@@ -186,9 +185,8 @@ def _open_newest_valid_snapshot(
         except DamagedData as error:  # an older snapshot with more logs is as good
             first_damage = first_damage or error
             damage_cache[cache_key] = error
-            if data_files.is_snapshot_finished(
-                path
-            ):  # a snapshot without a seal is being written, or the power failed while it was written
+            # A snapshot without a seal is being written, or the power failed while it was written.
+            if data_files.is_snapshot_finished(path):
                 damaged_zxids.append(zxid)
             continue
         verifier.start_from_snapshot(snapshot, damaged_zxids)

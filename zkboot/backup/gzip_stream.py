@@ -100,7 +100,7 @@ def iter_verified_pieces(manifest: Manifest, tarball_name: str, chunks: Iterable
         if len(piece) != expected_size:
             mismatch_offset = offset + min(len(piece), max(expected_size, 0))
             raise DamagedData(
-                f"{tarball_name}, offset {mismatch_offset}: the archive is shorter or longer than the"
+                f"{tarball_name}, offset {mismatch_offset}: the tarball is shorter or longer than the"
                 f" {manifest.size} bytes in its manifest"
             )
         if hashlib.sha256(piece).hexdigest() != manifest.pieces[piece_index]:
@@ -110,7 +110,7 @@ def iter_verified_pieces(manifest: Manifest, tarball_name: str, chunks: Iterable
         yield piece
     if offset != manifest.size:
         raise DamagedData(
-            f"{tarball_name}, offset {offset}: the archive ends here, but its manifest says that it has {manifest.size} bytes"
+            f"{tarball_name}, offset {offset}: the tarball ends here, but its manifest says that it has {manifest.size} bytes"
         )
     if stream_hash.hexdigest() != manifest.sha256:
         raise DamagedData(f"{tarball_name}: its SHA-256 is {stream_hash.hexdigest()}, in the manifest {manifest.sha256}")

@@ -122,7 +122,7 @@ def serialize_manifest(manifest: Manifest) -> bytes:
 
 
 def parse_manifest(body: bytes, key: str) -> Manifest:
-    """Parse a manifest. Raises Damaged with `key` and the wrong field, NewerSchema."""
+    """Parse a manifest. Raises DamagedData with `key` and the wrong field, NewerSchema."""
     try:
         manifest = _parse_manifest_fields(JsonField("", versioned_json.parse(body, key, SCHEMA)))
     except (InvalidField, ValueError) as error:
@@ -151,7 +151,7 @@ def _parse_manifest_fields(document: JsonField) -> Manifest:
         **{name: read(fields[name]) for names, read in readers.items() for name in names},
     )
     if len(manifest.pieces) != -(-manifest.size // PIECE_BYTES):
-        raise fields["pieces"].make_error("must have one checksum for each MiB of the archive")
+        raise fields["pieces"].make_error("must have one checksum for each MiB of the tarball")
     if not manifest.files or not _is_in_replay_order([file.path for file in manifest.files]):
         raise fields["files"].make_error("must be a snapshot and then the logs, oldest first")
     return manifest

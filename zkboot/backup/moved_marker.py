@@ -1,7 +1,7 @@
 """The moved marker says that a cluster's data continues in another cluster: `<prefix><cluster id>.moved.json` (schema 1).
 
-`restore.active_cluster` decides which cluster gets a marker. A node caches the resulting warning in a small file, for the metrics of
-each minute, and for times when a bucket is unreachable. So this module imports nothing slow.
+`restore.active_cluster` decides which cluster gets a marker. A node caches the resulting warning in a small file, for the
+metrics of each minute, and for times when a bucket is unreachable. So this module imports nothing slow.
 """
 
 from enum import StrEnum

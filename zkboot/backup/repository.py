@@ -102,7 +102,7 @@ class BackupRepository:
     def _read_marker_time(self, key: str) -> float:
         try:
             return float(versioned_json.parse_or_empty(self.store.get(key), SCHEMA)["at"])
-        except (DamagedData, ValueError, LookupError, TypeError, RecursionError):
+        except (DamagedData, ValueError, LookupError, TypeError):
             return 0.0
 
     def list_backups(self) -> Catalogue:
@@ -130,15 +130,15 @@ class BackupRepository:
         return ZkbootError(problem, "check the prefix; with --as-of TIME, deleted backups are read too")
 
     def read_tarball(self, name: str) -> Iterator[bytes]:
-        """Yield a backup's tarball in chunks. Raises Damaged if the tarball does not exist."""
+        """Yield a backup's tarball in chunks. Raises DamagedData if the tarball does not exist."""
         return self.store.read(self.object_key(name, TARBALL_SUFFIX))
 
     def read_manifest(self, name: str) -> Manifest:
-        """Read and parse a backup's manifest. Raises Damaged, NewerSchema."""
+        """Read and parse a backup's manifest. Raises DamagedData, NewerSchema."""
         return catalogue.load_manifest(self.store, self.prefix, name)
 
     def read_manifest_or_mark_damaged(self, name: str, author: str) -> Manifest:
-        """Read a backup's manifest. If the manifest is not valid, mark the backup as damaged, and raise Damaged."""
+        """Read a backup's manifest. If the manifest is not valid, mark the backup as damaged, and raise DamagedData."""
         try:
             return self.read_manifest(name)
         except DamagedData as damage:
@@ -148,7 +148,7 @@ class BackupRepository:
     def read_named_or_latest_manifest(self, name: str | None, author: str) -> Manifest:
         """Read the manifest of the backup `name`, or of the latest backup if no name is given.
 
-        Raises UsageError if there is no backup `name`, ZkbootError if there is no backup at all, Damaged.
+        Raises UsageError if there is no backup `name`, ZkbootError if there is no backup at all, DamagedData.
         """
         backups = self.list_backups()
         if backups.latest is None:

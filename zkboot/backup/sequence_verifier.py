@@ -42,7 +42,10 @@ class HashingReader(io.RawIOBase):
         return len(piece)
 
     def read_piece(self, size: int) -> bytes:
-        """Return at most `size` bytes, or no bytes at the end. Raises Damaged with the offset if the source ends too early."""
+        """Return at most `size` bytes, or no bytes at the end.
+
+        Raises DamagedData with the offset if the source ends too early.
+        """
         read_size = min(size, self._remaining_bytes)
         if not read_size:
             return b""
@@ -75,7 +78,7 @@ class SequenceVerifier:
     compared.
 
     Afterwards `fuzzy_end_zxid` is the end of the snapshot's fuzzy range (see `formats.Snapshot`), and `last_zxid` is the last
-    transaction that a start from these files reaches. The methods raise Damaged with file and offset.
+    transaction that a start from these files reaches. The methods raise DamagedData with file and offset.
     """
 
     def __init__(self, max_record_bytes: int, verified_snapshot: data_files.SnapshotInfo | None = None) -> None:
@@ -188,7 +191,7 @@ def has_extended_types(settings: Settings) -> bool:
 
 
 def require_compatible_settings(manifest: Manifest, settings: Settings) -> None:
-    """Raise Unfit if this node's server might refuse or delete data that the backup's own servers accepted."""
+    """Raise IncompatibleSettings if this node's server might refuse or delete data that the backup's own servers accepted."""
     if manifest.largest > max_loadable_record_bytes(settings):
         raise IncompatibleSettings(
             f"the backup {manifest.name} may hold records of {manifest.largest} bytes, and this node's server loads no"

@@ -46,10 +46,10 @@ class ObjectReader(Protocol):
         """List all objects under a prefix whose keys sort after `after`, even if the store's answer has several pages."""
 
     def get(self, key: str) -> bytes | None:
-        """Read a small object, or return None if it does not exist. Raises Damaged if the object is far too large."""
+        """Read a small object, or return None if it does not exist. Raises DamagedData if the object is far too large."""
 
     def read(self, key: str) -> Iterator[bytes]:
-        """Read a large object, in pieces. Raises Damaged if it does not exist."""
+        """Read a large object, in pieces. Raises DamagedData if it does not exist."""
 
 
 class ObjectStore(ObjectReader, Protocol):

@@ -60,8 +60,8 @@ def write_tarball(
     """Stream the files to `send` as a tarball, and verify exactly the bytes that are sent.
 
     `mtime` is the modification time of the files in the tar. `on_progress` is called with the number of bytes that were
-    compressed since its last call. Raises Damaged if a file has changed since it was selected. Then the bytes that were sent are
-    no backup.
+    compressed since its last call. Raises DamagedData if a file has changed since it was selected. Then the bytes that were sent
+    are no backup.
     """
     checksums = StreamHasher()
 
@@ -111,8 +111,8 @@ def verify_tarball(
     """Verify a tarball while it streams in: a server must be able to start from its files.
 
     `on_content(path, bytes)` gets the content of the files, in order. `checksums_only` is for files whose content was verified
-    before: only their SHA-256 is compared. Raises Damaged with the tarball's name and the offset of the first difference from the
-    manifest. The decompressor gets only verified bytes, and `on_content` never gets more bytes than the manifest states.
+    before: only their SHA-256 is compared. Raises DamagedData with the tarball's name and the offset of the first difference from
+    the manifest. The decompressor gets only verified bytes, and `on_content` never gets more bytes than the manifest states.
 
     `gzip_library` is the decompressor. `FAST_ZLIB` wrote the tarball and needs half the time of `zlib`. But only `zlib` proves
     that `tar xzf` can extract the tarball too. Returns the facts about the snapshot, or None with `checksums_only`.
@@ -147,7 +147,7 @@ def iter_files(
         if any(reader.read_exactly(-file.size % TAR_BLOCK_BYTES)):
             raise DamagedData(f"{tarball_name}: {file.path}: bytes after its end")
     if any(reader.read_exactly(len(END_OF_TAR))) or reader.read(1):
-        raise DamagedData(f"{tarball_name}: the archive has more than the {len(manifest.files)} files of its manifest")
+        raise DamagedData(f"{tarball_name}: the tarball has more than the {len(manifest.files)} files of its manifest")
     reader.require_end_of_stream()
 
 

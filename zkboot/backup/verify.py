@@ -23,7 +23,7 @@ def verify_and_mark_backup(
     `checksums_only` (see `tarball.verify_tarball`) is for a backup that was made just now beside a server, and must be read with
     as little work as possible.
 
-    Raises Damaged with the tarball's name and the offset, UnknownFact.
+    Raises DamagedData with the tarball's name and the offset, UnknownFact.
     """
     started = time.monotonic()
     name = manifest.name
@@ -45,6 +45,6 @@ def verify_and_mark_backup(
 def format_size_and_rate(manifest: Manifest, seconds: float) -> str:
     rate = format_size(manifest.uncompressed_bytes / max(seconds, 0.001))
     return (
-        f"{format_size(manifest.uncompressed_bytes)}, an archive of {format_size(manifest.size)}, in"
+        f"{format_size(manifest.uncompressed_bytes)}, a tarball of {format_size(manifest.size)}, in"
         f" {format_duration(seconds)} ({rate}/s)"
     )

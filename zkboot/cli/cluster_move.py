@@ -37,7 +37,7 @@ def is_marker_only_request(options: Namespace) -> bool:
 
 
 def mark_other_clusters_as_moved(options: Namespace, settings: Settings) -> int:
-    """Carry out `zkboot restore --clients-stay-here` without a restore. Raises Refused, UnknownFact."""
+    """Carry out `zkboot restore --clients-stay-here` without a restore. Raises CommandRefused, UnknownFact."""
     node_world = build_world(settings)
     buckets = open_backup_buckets(settings)
     log = make_logger(options)

@@ -158,7 +158,7 @@ def _check_adoption_readiness(options: Namespace) -> int:
 @command(
     HelpGroup.BACKUPS,
     "zkboot import /mnt/old/zookeeper",
-    option("path FOLDER|ARCHIVE", "a server's dataDir, or an archive file of that folder; the file may be s3://BUCKET/KEY"),
+    option("path FOLDER|TARBALL", "a server's dataDir, or a tarball of that folder; the file may be s3://BUCKET/KEY"),
     option("--data-log-dir FOLDER", "the server's dataLogDir, if it has one"),
     on_member=MemberExecution(SsmDocument.RESCUE),
 )

@@ -47,9 +47,8 @@ def _refuse_if_paused_or_serving(world: World, settings: Settings, observation: 
     if observation is None or not isinstance(observation.record, ClusterRecord):
         return
     preconditions.require_not_paused(world, settings)
-    is_repeated = (
-        observation.record.intent is not None or observation.record.state is GenerationState.RESTORING
-    )  # the command may be typed again
+    # The command may be typed again.
+    is_repeated = observation.record.intent is not None or observation.record.state is GenerationState.RESTORING
     if replace_live or is_repeated:
         return
     if serving := preconditions.explain_why_ensemble_may_serve(observation, observation.record):

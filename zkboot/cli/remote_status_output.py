@@ -83,9 +83,8 @@ def _format_problem(problem: ZkbootError, hints: HintRewriter) -> str:
 
 
 def _collect_problems(facts: ClusterFacts) -> list[ZkbootError]:
-    obstacles = {
-        error.next_step: error for error in cluster_health.find_rollout_blockers(facts)
-    }  # all members report the same halt
+    # All members report the same halt.
+    obstacles = {error.next_step: error for error in cluster_health.find_rollout_blockers(facts)}
     instance_problems = (problem for problem in find_problems_not_covered_by(facts, list(obstacles.values())) if problem.serious)
     blocked = (UnknownFact(problem.problem, problem.next_step) for problem in instance_problems)
     auth = (UnknownFact(f"WARNING: {problem}") for problem in cluster_health.describe_auth_problems(facts))

@@ -45,12 +45,10 @@ def fit_to_screen(text: str, columns: int, rows: int) -> str:
     must do something.
     """
     lines = text.splitlines()
-    last_entry = max(
-        number for number, line in enumerate(lines) if not line.startswith(" ")
-    )  # indented lines belong to the one above
-    free_rows = (
-        rows - 1 - sum(_count_wrapped_rows(line, columns) for line in lines[last_entry:])
-    )  # the cursor stays on the last row
+    # Indented lines belong to the one above.
+    last_entry = max(number for number, line in enumerate(lines) if not line.startswith(" "))
+    # The cursor stays on the last row.
+    free_rows = rows - 1 - sum(_count_wrapped_rows(line, columns) for line in lines[last_entry:])
     shown: list[str] = []
     for line in lines[:last_entry]:
         free_rows -= _count_wrapped_rows(line, columns)

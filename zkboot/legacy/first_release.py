@@ -141,9 +141,8 @@ def glance(world: World, addresses: frozenset[str], seen: Observation) -> dict[s
 
 @_also(resting.sleep_between_cycles)
 def rest(world: World, settings: Settings, latest: CycleResult) -> None:
-    resting.sleep_between_cycles(
-        world, settings, latest, repeat_count=4
-    )  # from the fourth repetition on, the pause is a whole `timing.turn_pause`
+    # From the fourth repetition on, the pause is a whole `timing.turn_pause`.
+    resting.sleep_between_cycles(world, settings, latest, repeat_count=4)
 
 
 @_also(resting.addresses_to_poll)

@@ -16,19 +16,19 @@ from zkboot.record import store as records
 from zkboot.settings.loading import Settings
 from zkboot.world import World
 
-ROWS_AWAITING_SERVERS = row_numbers_awaiting(
-    AwaitedEvent.SERVERS, AwaitedEvent.SEED
-)  # after these rows, the servers are polled during the sleep
+# After these rows, the servers are polled during the sleep.
+ROWS_AWAITING_SERVERS = row_numbers_awaiting(AwaitedEvent.SERVERS, AwaitedEvent.SEED)
 (ROW_AWAITING_SEED,) = row_numbers_awaiting(AwaitedEvent.SEED)
 (ROW_AWAITING_INSTANCES,) = row_numbers_awaiting(AwaitedEvent.INSTANCES)
 (ROW_AWAITING_REPORTS,) = row_numbers_awaiting(AwaitedEvent.REPORTS)
+# The servers are polled after these actions too.
 SERVER_START_ACTIONS = (
     Action.START,
     Action.RESTART,
     Action.JOIN,
     Action.REJOIN,
     Action.BUILD_SEED,
-)  # the servers are polled after these too
+)
 POLL_INTERVAL_SECONDS = 0.05  # the first interval between two polls of the servers; it grows with each poll
 MAX_POLL_INTERVAL_SECONDS = 0.2
 BUCKET_POLL_INTERVAL_SECONDS = 0.15  # the first interval for the bucket, where a listing costs ten times as much

@@ -52,9 +52,8 @@ def find_blocker(world: World, node_state: NodeState, observation: Observation, 
 
 def probe_leader_ports(diagnostics: JoinDiagnostics, node_state: NodeState, view: ClusterView, leader: Server) -> str:
     """Describe the leader's quorum and election ports to which this node cannot connect. Return "" if both can be reached."""
-    if (
-        node_state.seconds_since("reached_leader") < view.observation.limits.start
-    ):  # the leader logs an error for each probe that arrives
+    # The leader logs an error for each probe that arrives.
+    if node_state.seconds_since("reached_leader") < view.observation.limits.start:
         return ""
     ports = (leader.quorum_port, leader.election_port)
     errors = parallel.map_in_threads(lambda port: diagnostics.try_connect(leader.address, port), ports, len(ports))

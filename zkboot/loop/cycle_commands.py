@@ -14,10 +14,11 @@ from zkboot.settings.loading import Settings
 from zkboot.world import World
 
 ACTIVITY_LOG_INTERVAL_SECONDS = 30.0  # how often the Auto Scaling group's activity log is read
+# These rows create nothing; 0 is an error.
 ROWS_BEFORE_CREATION = (
     0,
     *row_numbers_awaiting(AwaitedEvent.DISK, AwaitedEvent.FACTS, AwaitedEvent.INSTANCES),
-)  # these rows create nothing; 0 is an error
+)
 
 
 def run_cycles_until(
@@ -51,9 +52,8 @@ def wait_for_instances(world: World, settings: Settings, log: CycleLogger) -> in
     started_at = world.clock.monotonic()
     log_with_reason = make_logger_explaining_missing_instances(world, log)
     while True:
-        result = run_cycle(
-            world, settings, allowed_actions=(Action.REPAIR_LOG, Action.QUARANTINE)
-        )  # a damaged disk is reported only after these
+        # A damaged disk is reported only after these actions.
+        result = run_cycle(world, settings, allowed_actions=(Action.REPAIR_LOG, Action.QUARANTINE))
         if result.decision.action is Action.HALT:
             log(result)
             return EXIT_HALTED

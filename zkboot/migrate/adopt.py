@@ -69,7 +69,10 @@ def withdraw_empty_disk_promise(world: World, settings: Settings) -> None:
 def adopt_data_and_server_id(
     world: World, settings: Settings, me: LocalNode, disk: Disk, existing_record: ClusterRecord | None, member_address: str
 ) -> ClusterRecord:
-    """Take over this node's data and id. The first member also writes the cluster record. Raises Refused before any change."""
+    """Take over this node's data and id. The first member also writes the cluster record.
+
+    Raises CommandRefused before any change.
+    """
     if world.server.inspect_process().running:
         raise CommandRefused("this node's server runs: stop it first (the others keep running), then run this command again")
     view, server_id = _require_adoptable_member(world, settings, me, disk, existing_record, member_address)
@@ -101,7 +104,7 @@ def _require_adoptable_member(
 ) -> tuple[ConfigurationAndIdentity, int]:
     """Return the ensemble's view, and this node's server id in it.
 
-    Raises Refused if the disk, the Auto Scaling group or the cluster record does not fit the ensemble.
+    Raises CommandRefused if the disk, the Auto Scaling group or the cluster record does not fit the ensemble.
     """
     if disk.state is not DiskState.DATA or disk.data is None:
         raise CommandRefused(
@@ -194,7 +197,7 @@ def create_adoption_record(
 def claim_existing_server_id(world: World, settings: Settings, me: LocalNode, server_id: int) -> None:
     """Write this node's existing server id into the cluster record.
 
-    Raises Stale if another node wrote the record meanwhile. The operator must then run the command again.
+    Raises StaleState if another node wrote the record meanwhile. The operator must then run the command again.
     """
     stored = records.read_record(world.store, settings.cluster)
     if stored is None:

@@ -41,7 +41,7 @@ def require_adoptable(
     `is_explicit` tells whether the operator has written a setting into the file at `settings_path`. `tls` has the TLS options for
     connecting, because members that were under zkboot's control before may ask for a certificate.
 
-    Raises Refused with every obstacle and its remedy, and UnknownFact if a member cannot be asked.
+    Raises CommandRefused with every obstacle and its remedy, and UnknownFact if a member cannot be asked.
     """
     members = ensemble_requests.read_configuration_and_identity(
         member_address, settings.zookeeper.client_port, settings.timing.client_timeout, tls
@@ -133,7 +133,7 @@ def _check_local_server(
 
 
 def require_former_server_stopped(settings: Settings) -> None:
-    """Raise Refused if the former server runs again, or if systemd would start it again."""
+    """Raise CommandRefused if the former server runs again, or if systemd would start it again."""
     if obstacles := "; ".join(_find_second_server_obstacles(settings, Configuration(0, ()))):
         raise CommandRefused(f"nothing was done: {obstacles}")
 
@@ -150,9 +150,8 @@ def _find_second_server_obstacles(settings: Settings, members: Configuration) ->
         answers = four_letter_words.send_word(
             b"srvr", [(own_server.address, own_server.client_port)] if own_server else [], settings.timing.ask_timeout
         )
-        if (
-            own_server and any(answers.values()) and server_service.from_settings(settings).uptime_seconds() is None
-        ):  # in a container, for example
+        # The server may run in a container, for example.
+        if own_server and any(answers.values()) and server_service.from_settings(settings).uptime_seconds() is None:
             yield f"{stop_message} (it answers at {own_server.address})"
         for unit in former_server.find_autostart_units():
             yield f"systemd would start a second server on the same data: sudo systemctl disable --now {unit}"

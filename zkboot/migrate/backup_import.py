@@ -33,7 +33,7 @@ def import_as_backup(
 ) -> Manifest:
     """Make a backup from the files, and drill the backup. After an error or a signal, nothing is left of the backup.
 
-    Raises Damaged, NoRoom, UnknownFact, ZkbootError.
+    Raises DamagedData, NotEnoughDiskSpace, UnknownFact, ZkbootError.
     """
     me = world.metadata.get_instance_identity()
     started_at = time.monotonic()

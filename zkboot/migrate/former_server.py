@@ -19,12 +19,13 @@ from zkboot.zookeeper.config import dynamic_config
 from zkboot.zookeeper.process import jvm, systemd_service
 
 CONFIG_FILE_NAMES = ("zoo.cfg", "zookeeper.properties")  # Kafka and Confluent use the second name
+# The units of the usual packages and modules.
 KNOWN_SYSTEMD_UNITS = (
     "zookeeper",
     "zookeeper-server",
     "confluent-zookeeper",
     "kafka-zookeeper",
-)  # of the usual packages and modules
+)
 SERVER_MAIN_CLASSES = (jvm.MAIN_CLASS, "org.apache.zookeeper.server.ZooKeeperServerMain")
 JVM_OPTION_VARIABLES = ("JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS")  # a JVM reads options from these too
 
@@ -114,7 +115,7 @@ def read_config_properties(conf_dir: str) -> dict[str, str]:
 
 
 def parse_members(properties: Mapping[str, str]) -> Configuration | None:
-    """Return the members that the server's files name, or None if zkboot understands none of them. Raises Unsupported."""
+    """Return the members that the server's files name, or None if zkboot understands none of them. Raises UnsupportedSetup."""
     lines = "".join(f"{name}={value}\n" for name, value in properties.items())
     try:
         lines += _read_text_or_empty(Path(properties.get(dynamic_config.DYNAMIC_CONFIG_FILE_KEY, "")))

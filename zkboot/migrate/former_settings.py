@@ -170,9 +170,8 @@ def _compare_numeric_limits(
     tick = int(former_values["tickTime"])
     former_values = {"minSessionTimeout": str(2 * tick), "maxSessionTimeout": str(20 * tick), **former_values}
     effective_settings = collect_effective_values(settings)
-    if not is_explicit(TICK_TIME_SETTING) and effective_settings[TICK_TIME_SETTING] != str(
-        tick
-    ):  # other defaults follow from the tick time
+    # Other defaults follow from the tick time.
+    if not is_explicit(TICK_TIME_SETTING) and effective_settings[TICK_TIME_SETTING] != str(tick):
         _record_difference(comparison, TICK_TIME_SETTING, str(tick), effective_settings[TICK_TIME_SETTING], is_explicit)
         effective_settings = collect_effective_values(settings._replace(zookeeper=settings.zookeeper._replace(tick_time=tick)))
     for name in names:

@@ -1,8 +1,8 @@
 """These checks look for signs that files of another ZooKeeper are missing: at the beginning, in the middle or at the end.
 
 Within an epoch, zxids count up, and `open_consistent_files` finds each gap. But a zxid does not tell where the epoch before it
-ended, and nothing says which log was the last. A sign that proves a loss raises Damaged. A sign that complete data can show too
-is returned as a warning.
+ended, and nothing says which log was the last. A sign that proves a loss raises DamagedData. A sign that complete data can show
+too is returned as a warning.
 """
 
 import os
@@ -31,7 +31,7 @@ def describe_last_transaction(folders: ImportFolders) -> str:
 
 
 def require_logs_from_first_zxid(folders: ImportFolders) -> None:
-    """Raise Damaged unless logs without a snapshot begin with the very first transaction.
+    """Raise DamagedData unless logs without a snapshot begin with the very first transaction.
 
     ZooKeeper 3.4 often writes no snapshot before its 100,000th transaction.
     """
@@ -74,14 +74,13 @@ def _require_consistent_znode_versions(
     touched_paths: set[bytes],
     since_zxid: int,
 ) -> None:
-    """Raise Damaged if a change from `since_zxid` on does not find its znode, or skips a version or a count of children."""
+    """Raise DamagedData if a change from `since_zxid` on does not find its znode, or skips a version or a count of children."""
     counts: dict[str, list[int]] = {}  # by path, with "" for the root: the version, and the children that were ever created
     with open(snapshot, "rb") as plain, data_files.open_decompressed(plain, snapshot) as file:
         for path, znode in znode_tree.read_snapshot_znodes(file, snapshot, touched_paths.__contains__):
             counts[path.rstrip("/")] = [znode.stat.version, znode.stat.children_ever_created]
-            since_zxid = max(
-                since_zxid, znode.stat.mzxid + 1, znode.stat.pzxid + 1
-            )  # writes went on while the snapshot was written
+            # Writes went on while the snapshot was written.
+            since_zxid = max(since_zxid, znode.stat.mzxid + 1, znode.stat.pzxid + 1)
     for record, changes in transactions:
         for change in changes:
             path = _parent_path(change) if change.is_create else change.path.rstrip("/")

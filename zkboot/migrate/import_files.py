@@ -31,12 +31,13 @@ from zkboot.zookeeper.file_formats import data_files, snappy, snapshot_parser, z
 
 EXHIBITOR_LOG_PREFIX = "exhibitor-"
 GZIP_MAGIC = b"\x1f\x8b"
+# The key is a file's first bytes.
 UNSUPPORTED_FORMATS_BY_MAGIC = {
     b"PK\x03\x04": "zip",
     b"BZh": "bzip2",
     b"\xfd7zXZ\x00": "xz",
     b"\x28\xb5\x2f\xfd": "zstd",
-}  # by a file's first bytes
+}
 MAX_TAR_MEMBERS = 100_000
 MAX_TAR_HEADER_BYTES = 4 << 20  # the most that tarfile may read at once; an archive's header can claim any size
 FIRST_ZXID_STRUCT = struct.Struct(
@@ -63,7 +64,8 @@ class ImportFolders(NamedTuple):
 def locate_or_extract_files(path: str, log_dir: str | None, work_dir: str) -> ImportFolders:
     """Find the files at `path`, and the logs in `log_dir` if the server had a dataLogDir. Archives are extracted into `work_dir`.
 
-    Raises UsageError if there is no such path, ZkbootError if there is no data of ZooKeeper, Damaged, NoRoom, OSError.
+    Raises UsageError if there is no such path, ZkbootError if there is no data of ZooKeeper, DamagedData, NotEnoughDiskSpace,
+    OSError.
     """
     missing = [name for name in (path, log_dir) if name is not None and not os.path.exists(name)]
     if missing:
@@ -85,7 +87,7 @@ def locate_or_extract_files(path: str, log_dir: str | None, work_dir: str) -> Im
         folders = ImportFolders(work_dir, work_dir, is_single_snapshot=_extract_file(path, work_dir))
     logs = list_data_file_names(folders.log_dir, data_files.LOG_PREFIX)
     if not logs and not list_data_file_names(folders.snapshot_dir, data_files.SNAPSHOT_PREFIX):
-        example = next((f"such as {os.path.dirname(name)}" for name in _find_nested_data_dirs(path)), "or an archive of it")
+        example = next((f"such as {os.path.dirname(name)}" for name in _find_nested_data_dirs(path)), "or a tarball of it")
         raise ZkbootError(f"{path} holds no snapshot and no transaction log of ZooKeeper:", f"name a server's dataDir, {example}")
     if not logs and log_dir is not None:
         raise ZkbootError(f"{log_dir} holds no transaction log, so nothing was done:", "name the server's dataLogDir")
@@ -98,11 +100,14 @@ def locate_or_extract_files(path: str, log_dir: str | None, work_dir: str) -> Im
 
 
 def download_from_s3(settings: Settings, url: str, folder: str) -> str:
-    """Copy the object at an s3:// URL into `folder`, and return its path. Raises UsageError, UnknownFact, NoRoom, OSError."""
+    """Copy the object at an s3:// URL into `folder`, and return its path.
+
+    Raises UsageError, UnknownFact, NotEnoughDiskSpace, OSError.
+    """
     bucket, _, key = url.removeprefix("s3://").partition("/")
     name = os.path.basename(key)
     if not BUCKET_NAME.matches(bucket) or name in ("", ".", "..") or not name.isprintable():
-        raise UsageError(f"{url!r} names no object", "write s3://BUCKET/KEY of an archive or a snapshot")
+        raise UsageError(f"{url!r} names no object", "write s3://BUCKET/KEY of a tarball or a snapshot")
     files.make_folder(folder)
     try:
         with translate_aws_errors("s3:GetObject", url):
@@ -199,7 +204,7 @@ def _extract_file(path: str, folder: str) -> bool:
 
 
 def _derive_snapshot_name(path: str, stream: BinaryIO, is_snappy: bool) -> str:
-    """Return the name under which a server loads a single snapshot. Raises Damaged.
+    """Return the name under which a server loads a single snapshot. Raises DamagedData.
 
     The file may have any name, like a snapshot from the AdminServer, or an invented zxid. So the zxid is taken from its content.
     """
@@ -226,7 +231,7 @@ def _extract_tar(path: str, stream: BinaryIO, target: "_ExtractionFolder") -> No
                 continue
             if not member.isreg():
                 raise ZkbootError(
-                    f"{path}: {member.name!r} is a link or a device, not a file: nothing was done. Make an archive of the files"
+                    f"{path}: {member.name!r} is a link or a device, not a file: nothing was done. Make a tarball of the files"
                 )
             if folders.setdefault(name.partition(".")[0], folder) != folder:
                 raise ZkbootError(
@@ -249,7 +254,7 @@ class _SizeLimitedReader:
 
     def read(self, size: int) -> bytes:
         if size > MAX_TAR_HEADER_BYTES:
-            raise DamagedData(f"{self._path}: not a valid tar archive: one of its headers has {size} bytes")
+            raise DamagedData(f"{self._path}: not a valid tarball: one of its headers has {size} bytes")
         return self._stream.read(size)
 
 
@@ -264,7 +269,7 @@ class _ExtractionFolder:
         self._source_offset = 0
 
     def require_space(self, size: int) -> None:
-        """Raise NoRoom if a file of `size` bytes does not fit."""
+        """Raise NotEnoughDiskSpace if a file of `size` bytes does not fit."""
         free = files.free_bytes(self._folder)
         if free < size + DISK_HEADROOM_BYTES:
             raise NotEnoughDiskSpace(
@@ -273,7 +278,10 @@ class _ExtractionFolder:
             )
 
     def require_space_for_stream(self, content: BinaryIO, copies: int = 1) -> None:
-        """Raise NoRoom, before anything is written, if the content does not fit. Only reading tells its uncompressed size."""
+        """Raise NotEnoughDiskSpace, before anything is written, if the content does not fit.
+
+        Only reading tells its uncompressed size.
+        """
         while content.read(PIECE_BYTES):
             self.require_space(copies * content.tell())
         content.seek(0)
@@ -293,8 +301,8 @@ class _ExtractionFolder:
 
 @contextmanager
 def _translate_extraction_errors(path: str) -> Iterator[None]:
-    """Turn the errors of tarfile, gzip and zlib into Damaged."""
+    """Turn the errors of tarfile, gzip and zlib into DamagedData."""
     try:
         yield
     except (tarfile.TarError, EOFError, gzip.BadGzipFile, zlib.error) as error:
-        raise DamagedData(f"{path} is no whole archive, snapshot or transaction log: {error}", "copy it again") from error
+        raise DamagedData(f"{path} is no complete tarball, snapshot or transaction log: {error}", "copy it again") from error

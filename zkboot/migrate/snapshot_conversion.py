@@ -51,7 +51,7 @@ class ConvertedSnapshot(NamedTuple):
 def convert_to_snapshot(settings: Settings, request: ImportRequest, log: LogCallback) -> Iterator[ConvertedSnapshot]:
     """Convert the files to a new snapshot, which is removed when the context ends.
 
-    Raises Damaged, NoRoom, UnknownFact, ZkbootError with the reason why a server cannot load the files.
+    Raises DamagedData, NotEnoughDiskSpace, UnknownFact, ZkbootError with the reason why a server cannot load the files.
     """
     with (
         scratch_server.clean_up_before_and_after(scratch_server.ScratchServer(settings, sizing.MIN_HEAP_BYTES)) as workspace,
@@ -91,7 +91,10 @@ def convert_to_snapshot(settings: Settings, request: ImportRequest, log: LogCall
 def _rewrite_and_verify_snapshot(
     settings: Settings, path: str, folders: ImportFolders, workspace: scratch_server.ScratchServer, log: LogCallback
 ) -> tuple[str, list[str]]:
-    """Return the path of a new snapshot with all data of the files, and warnings that a file may be missing. Raises Damaged."""
+    """Return the path of a new snapshot with all data of the files, and warnings that a file may be missing.
+
+    Raises DamagedData.
+    """
     if not import_files.list_data_file_names(folders.snapshot_dir, data_files.SNAPSHOT_PREFIX):
         gap_detection.require_logs_from_first_zxid(folders)
         folders = folders._replace(snapshot_dir=_create_empty_snapshot_dir(folders, workspace))
@@ -197,7 +200,7 @@ def _repair_torn_logs(folders: ImportFolders, folder: str, max_record_bytes: int
 
 
 def _require_disk_and_memory(folder: str, size: int, heap: int) -> None:
-    """Raise NoRoom if the disk, or UnknownFact if the memory, is too small to load files of `size` bytes."""
+    """Raise NotEnoughDiskSpace if the disk, or UnknownFact if the memory, is too small to load files of `size` bytes."""
     free = files.free_bytes(folder)
     needed_disk = 2 * size + scratch_server.DISK_HEADROOM_BYTES
     if free < needed_disk:

@@ -225,9 +225,8 @@ def _collect_request_metrics_since_last_run(settings: Settings, mntr: Mapping[st
         files.write_atomically(path, json.dumps(totals))
     except (OSError, ValueError):
         return
-    if any(
-        previous_totals.get(name, 0) > count for name, count in totals.items()
-    ):  # the server was restarted and counts from 0 again
+    # The server was restarted and counts from 0 again.
+    if any(previous_totals.get(name, 0) > count for name, count in totals.items()):
         previous_totals = {}
     deltas = {name: count - previous_totals.get(name, 0) for name, count in totals.items()}
     yield "Latency", round(deltas["milliseconds"] / deltas["requests"], 3) if deltas["requests"] else None

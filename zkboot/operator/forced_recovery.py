@@ -212,7 +212,7 @@ def describe_data_loss(world: World, last_cycle: CycleResult, intent: Intent) ->
     ]
     if not newer:
         return f"{start}: no living member has newer data"
-    return f"{start}: newer data of {', '.join(newer)} leaves the ensemble; it stays in their archives for at least a week"
+    return f"{start}: newer data of {', '.join(newer)} leaves the ensemble; it stays in their quarantine for at least a week"
 
 
 def abort_intent(world: World, settings: Settings) -> str:

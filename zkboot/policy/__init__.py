@@ -47,9 +47,8 @@ def explain_skipped_rows(observation: Observation) -> list[tuple[Row, str]]:
 def apply_due_report(observation: Observation) -> tuple[ReportedState | None, Observation]:
     """Return the state that a cycle reports first, if any, and the observation after that report, on which the table decides."""
     view = ClusterView(observation)
-    reported_state = (
-        None if observation.disk.state is DiskState.DAMAGED else due_report_state(view)
-    )  # damaged data is quarantined first
+    # Damaged data is quarantined first.
+    reported_state = None if observation.disk.state is DiskState.DAMAGED else due_report_state(view)
     if reported_state is None:
         return None, observation
     return reported_state, observation_with_report(observation, build_own_report(observation, view, reported_state))

@@ -58,7 +58,7 @@ def list_former_cluster_traces(view: ClusterView) -> list[str]:
     elif disk.identity is not None:
         evidence.append(f"an empty disk{cluster_text} on this node")
     if disk.archives:
-        evidence.append(f"an archive on this node ({disk.archives[0].name})")
+        evidence.append(f"quarantined data on this node ({disk.archives[0].name})")
     evidence += [
         f"a report of {r.instance_id} that names {r.identity.cluster_id if r.identity else 'archives'}"
         for r in view.reports.values()
@@ -154,7 +154,7 @@ def build_seed(view: ClusterView) -> Decision:
     if can_build_seed_disk(view):
         source_text = f" from the backup {view.record.source}" if view.record.state is GenerationState.RESTORING else ""
         has_other_data = view.record.source and view.observation.disk.state is not DiskState.EMPTY
-        quarantine_note = "; other data on its disk is archived first" if has_other_data else ""
+        quarantine_note = "; other data on its disk is quarantined first" if has_other_data else ""
         return make_decision(
             Action.BUILD_SEED, f"{seed}: building its disk{source_text}, then starting its server{quarantine_note}"
         )

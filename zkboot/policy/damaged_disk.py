@@ -30,5 +30,5 @@ def repair_torn_log(view: ClusterView) -> Decision:
 def quarantine_damaged_data(view: ClusterView) -> Decision:
     text = f"no quorum seen, and this node's disk is damaged ({view.observation.disk.why})"
     return make_decision(
-        Action.QUARANTINE, f"{text}: its data is moved to an archive in {view.observation.resource_names.quarantine_dir}"
+        Action.QUARANTINE, f"{text}: its data is moved into quarantine in {view.observation.resource_names.quarantine_dir}"
     )

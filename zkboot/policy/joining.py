@@ -99,7 +99,7 @@ def members_unaware_of_observer_group(view: ClusterView) -> tuple[Server, ...]:
 def start_joining(view: ClusterView, reason: str) -> Decision:
     """Start this node's server as a joiner. If this disk has accepted a later epoch, the leader must first prove its quorum."""
     if must_quarantine_before_join(view, view.observation.disk):
-        reason += f"; {describe_data_to_quarantine(view)} is archived first"
+        reason += f"; {describe_data_to_quarantine(view)} is quarantined first"
     if view.accepted_epoch_is_ahead_of_leader:
         return make_decision(Action.REJOIN, f"{reason}; {describe_epoch_conflict(view)}")
     decision = make_decision(Action.JOIN, reason)

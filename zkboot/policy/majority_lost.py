@@ -193,7 +193,7 @@ def reseed_from_newest_survivor(view: ClusterView) -> Decision:
     if group_is_scaling_to_zero(view) and newest_backup_is_lossless(view):
         return wait_for_termination()
     (epoch, zxid), newest_instance, quarantined = view.ranked_survivor_data[0]
-    location = f"in its archive {quarantined.name}" if quarantined else "on its disk"
+    location = f"in its quarantine {quarantined.name}" if quarantined else "on its disk"
     text = f"too few voters remain; {newest_instance} has the newest data, {zxid:#x} of epoch {epoch} {location}"
     others = "; ".join(
         describe_last_known_data(view, v) for v in view.newest_known_voters if view.instance_id_of(v) != newest_instance
@@ -232,7 +232,7 @@ def describe_last_known_data(view: ClusterView, server: Server) -> str:
 
 def describe_newest_quarantined_data(report: Report) -> str:
     newest = report.archives[-1] if report.archives else None
-    return f", with {newest.zxid:#x} in its archive {newest.name}" if newest else ""
+    return f", with {newest.zxid:#x} in its quarantine {newest.name}" if newest else ""
 
 
 def may_restore_automatically(view: ClusterView) -> bool:
@@ -309,7 +309,7 @@ def halt_with_recovery_choices(view: ClusterView) -> Decision:
         assert quarantined is not None
         quarantined_generation = quarantined.identity.generation if quarantined.identity else 0
         position = f"{quarantined.zxid:#x} of generation {quarantined_generation}"
-        choices.append(f"`zkboot reseed` on {instance_id} goes back to {position}, in its archive {quarantined.name}")
+        choices.append(f"`zkboot reseed` on {instance_id} goes back to {position}, in its quarantine {quarantined.name}")
     if backup is not None and backup.stream_read_error:
         choices.insert(0, f"give the instances' role its rights back, and zkboot goes on by itself: {backup.stream_read_error}")
     choices.append("`zkboot create --accept-data-loss` begins with an empty tree")

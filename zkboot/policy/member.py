@@ -74,7 +74,7 @@ def start_or_rejoin_member(view: ClusterView) -> Decision:
     return make_decision(
         Action.REJOIN,
         f"server {own_entry.id} is in the configuration, but its disk cannot be used ({problem}): "
-        "the disk is archived, and the server joins again",
+        "the disk is quarantined, and the server joins again",
     )
 
 
@@ -94,13 +94,13 @@ def wait_or_restart(view: ClusterView) -> Decision:
         text = f"server {view.own_server_entry.id} has run {seconds} s without serving while a quorum does"
     if disk.state is DiskState.DATA and view.accepted_epoch_is_ahead_of_leader:
         cause = describe_epoch_conflict(view)
-        return make_decision(Action.REJOIN, f"{text}, because {cause}: the disk is archived, and the server joins again")
+        return make_decision(Action.REJOIN, f"{text}, because {cause}: the disk is quarantined, and the server joins again")
     if disk.state is DiskState.DATA and (view.disk_is_of_current_generation or (view.record is None and not disk.over)):
         return set_aside_obsolete_proposal(view, make_decision(Action.RESTART, f"{text}: restarted"))
     if disk.state is DiskState.UNKNOWN or view.record is None:
         return make_decision(Action.WAIT, f"waiting: {text}, and it is unknown {describe_unknown_join_fact(view)}")
     disk_text = "of another generation" if disk.state is DiskState.DATA else disk.state
-    quarantine_note = "" if disk.state is DiskState.EMPTY else ", after the disk is archived"
+    quarantine_note = "" if disk.state is DiskState.EMPTY else ", after the disk is quarantined"
     return make_decision(Action.REJOIN, f"{text}, and its disk is {disk_text}: it joins again{quarantine_note}")
 
 

@@ -183,7 +183,7 @@ def describe_unknown_recovery_fact(view: ClusterView) -> str:
         ("which instances are in the group, and which are terminated", observation.group),
     ]
     if observation.record is None:
-        facts.append(("whether a witness of an older ensemble exists", observation.witnesses))
+        facts.append(("whether an earlier ensemble has left traces", observation.witnesses))
     if view.record is None or view.record.state is GenerationState.CREATING:
         facts.append(("whether Auto Scaling is terminating this instance", observation.terminating))
     if observation.record is None or (

@@ -313,10 +313,11 @@ ROWS = name_rows(
     start_own_data=Row(
         9,
         when(
+            # The condition also holds if the fact is unknown: this vote may be the missing one.
             (
                 "this node sees no quorum",
                 lambda view: view.quorum is None,
-            ),  # also if that is unknown: this vote may be the missing one
+            ),
             ("this node has not promised to stay stopped", lambda view: not view.promised_to_stay_stopped),
             (
                 "this node's disk has data that can be loaded, or is the disk that this node built as the seed",

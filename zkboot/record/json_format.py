@@ -39,12 +39,13 @@ from zkboot.zookeeper.config.dynamic_config import format_server_line, parse_con
 SCHEMA = 1
 SCHEMA_WITH_TLS = 2  # an older zkboot would drop the members' TLS stages, and could not join them anyway
 
+# Fields of the record that are left out if they have no value.
 OPTIONAL_RECORD_FIELDS = (
     "origin",
     "replacement",
     "restart",
     "losses",
-)  # fields of the record that are left out if they have no value
+)
 INTENT_COMMANDS = ("reseed", "restore", "create")  # the operator's commands that an intent can hold
 
 JsonObject = dict[str, Any]

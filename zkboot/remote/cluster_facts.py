@@ -202,9 +202,8 @@ def gather_cluster_facts(settings: Settings) -> ClusterFacts:
                 without_logs.append(instance.id)
         facts = facts._replace(instances_without_logs=tuple(without_logs))
     images = {member.image for member in facts.members if member.image}
-    versions = fetch_image_versions(
-        settings.aws, images, BestEffortCalls(strict=False)
-    )  # if the call fails, the images' ids are shown instead
+    # If the call fails, the images' ids are shown instead.
+    versions = fetch_image_versions(settings.aws, images, BestEffortCalls(strict=False))
     return facts._replace(versions=tuple(sorted(map(versions.__getitem__, images))), failed_calls=tuple(best_effort.failures))
 
 

@@ -28,9 +28,8 @@ from zkboot.settings.keys import Settings
 DELIVERY_TIMEOUT_SECONDS = 60  # the agent must begin the command within this time
 POLL_INTERVAL_SECONDS = 1.0
 AGENT_PROBE_AFTER_SECONDS = 60.0  # after this time without a sign of life, the agent must answer another command
-AGENT_LOST_AFTER_SECONDS = (
-    REQUEST_TTL_SECONDS + 60.0
-)  # the wait ends after this time without a sign of life; the request has expired
+# The wait ends after this time without a sign of life; the request has expired.
+AGENT_LOST_AFTER_SECONDS = REQUEST_TTL_SECONDS + 60.0
 READ_ONLY_TIMEOUT_SECONDS = 90.0
 MAX_REQUEST_CHARACTERS = 16000  # the stack's SSM documents accept no longer request
 # SendCommand has no idempotency token, so botocore must not retry the call unnoticed.
@@ -81,9 +80,8 @@ def send_request_and_wait(
             raise UnknownFact(f"the outcome on {instance} is unknown: {error.problem}", first_step + advice) from error
     if health_reasons.is_remote_command_unsupported(answer.errors):
         raise RequestUndeliverable(IMAGE_TOO_OLD_MESSAGE.format(instance))
-    if (
-        request.caller and answer.exit_code == EXIT_USAGE and answer.errors.startswith(f"zkboot: {UNREADABLE_REQUEST_MESSAGE}")
-    ):  # nothing was done
+    # Nothing was done.
+    if request.caller and answer.exit_code == EXIT_USAGE and answer.errors.startswith(f"zkboot: {UNREADABLE_REQUEST_MESSAGE}"):
         return send_request_and_wait(settings, document_kind, instance, request._replace(caller=""), log)
     return answer
 

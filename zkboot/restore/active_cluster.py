@@ -56,7 +56,7 @@ def find_competing_cluster_id(source: RestoreSource, backup: Manifest, own_id: s
 
 
 def find_source_cluster(buckets: BackupBuckets, settings: Settings, record: ClusterRecord) -> SourceCluster | None:
-    """Return the competing cluster that the record's generation was restored from, if any. Raises Damaged, UnknownFact."""
+    """Return the competing cluster that the record's generation was restored from, if any. Raises DamagedData, UnknownFact."""
     if record.origin is None or record.origin.parent or not record.source:
         return None
     source = parse_restore_source(record.source)

@@ -17,7 +17,7 @@ DATA_PERMISSION_BITS = 15  # in the permissions of an ACL: read, write, create a
 
 
 def describe_clone_risks(repository: BackupRepository, settings: Settings, restore_chain: RestoreChain) -> str:
-    """Return the warning about the other cluster's secrets, addresses and ACLs. Raises Damaged, UnknownFact."""
+    """Return the warning about the other cluster's secrets, addresses and ACLs. Raises DamagedData, UnknownFact."""
     source_name = restore_chain.manifest.cluster
     text = (
         f"The znodes may hold secrets and addresses of {source_name}: applications of {settings.cluster} may then connect there"

@@ -61,9 +61,9 @@ def run_drill(repository: BackupRepository, settings: Settings, manifest: Manife
 
     If the stream continues the backup, the server also gets all transactions of the stream, as in a restore.
 
-    Raises Damaged if the tarball is damaged, Unfit, UnknownFact if memory or disk space are short, and ZkbootError if the server
-    does not start or has other data. That may be the fault of this machine, so the backup stays valid. It also stays valid after
-    LostAcls and DigestMismatch.
+    Raises DamagedData if the tarball is damaged, IncompatibleSettings, UnknownFact if memory or disk space are short, and
+    ZkbootError if the server does not start or has other data. That may be the fault of this machine, so the backup stays valid.
+    It also stays valid after LostAcls and DigestMismatch.
     """
     failure_file = f"{settings.node.state_dir}/{FAILURE_FILE}"
     try:
@@ -204,7 +204,7 @@ class DrillResult(NamedTuple):
 
 
 def _start_server_and_check_tree(server: ScratchServer, manifest: Manifest, last_zxid: int, unpack_seconds: float) -> DrillResult:
-    """Start the server from its extracted files as a seed starts, and check its tree. Raises Damaged if the tree differs."""
+    """Start the server from its extracted files as a seed starts, and check its tree. Raises DamagedData if the tree differs."""
     folder = f"{server.data_dir}/version-2"
     expected_tree = compute_expected_tree(server.data_dir)
     began = time.monotonic()
@@ -291,7 +291,7 @@ def compute_expected_tree(data_dir: str) -> tree_summary.TreeSummary:
 def read_loaded_tree(manifest: Manifest, data_dir: str, last_zxid: int) -> tree_summary.TreeSummary:
     """Return the tree that the server has loaded, from the snapshot that it wrote before it served.
 
-    Raises Damaged if this snapshot does not end with `last_zxid`.
+    Raises DamagedData if this snapshot does not end with `last_zxid`.
     """
     with files.os_errors_as_unknown_fact():
         newest = data_files.list_data_files(f"{data_dir}/version-2", data_files.SNAPSHOT_PREFIX)[-1]
@@ -303,7 +303,7 @@ def read_loaded_tree(manifest: Manifest, data_dir: str, last_zxid: int) -> tree_
 def require_equal_trees(
     manifest: Manifest, expected_tree: tree_summary.TreeSummary, loaded_tree: tree_summary.TreeSummary, last_zxid: int
 ) -> None:
-    """Raise Damaged if the two trees differ. A value that is missing on one side is not a difference."""
+    """Raise DamagedData if the two trees differ. A value that is missing on one side is not a difference."""
     if description := describe_tree_difference(expected_tree, loaded_tree):
         raise DamagedData(f"{manifest.name}: {description} (at 0x{last_zxid:x})")
 

@@ -18,8 +18,8 @@ from zkboot.world import World
 def execute_restore_plan(world: World, settings: Settings, log: CycleLogger, plan: RestorePlan, replace_live: bool) -> int:
     """Restore the cluster as planned, and return the exit code.
 
-    Raises Refused before anything was changed, and Halted if members do not stop in time. The caller marks the inactive cluster,
-    makes the new generation's first backup, and then prints `plan.success_message`.
+    Raises CommandRefused before anything was changed, and Halted if members do not stop in time. The caller marks the inactive
+    cluster, makes the new generation's first backup, and then prints `plan.success_message`.
     """
     last_cycle: list[CycleResult] = []
 

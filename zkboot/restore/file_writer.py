@@ -76,7 +76,7 @@ class DataFileWriter:
     def extract_backup(
         self, manifest: Manifest, tarball_chunks: Iterator[bytes], progress_verb: str, inflater: GzipLibrary = FAST_ZLIB
     ) -> SnapshotInfo | None:
-        """Write the files of a backup, and verify every byte. Return the snapshot's facts. Raises Damaged."""
+        """Write the files of a backup, and verify every byte. Return the snapshot's facts. Raises DamagedData."""
         with (
             progress.show_progress_bar(f"{progress_verb} {manifest.name}", manifest.uncompressed_bytes) as advance_progress,
             prefetch_chunks(tarball_chunks) as chunks,

@@ -36,7 +36,7 @@ def create_record_for_restore(world: World, settings: Settings, source: str, los
     """Write the cluster's first record here, with this node as the seed that restores the backup `source`.
 
     `lossless` says that the source provably has every acknowledged write. The record is written only if no live node has data of
-    the cluster. Raises Refused before anything was changed.
+    the cluster. Raises CommandRefused before anything was changed.
     """
     preconditions.require_not_paused(world, settings)
     observation = observe_cluster(world, settings, NodeState(world)).observation
@@ -110,7 +110,7 @@ def describe_nodes_with_data(world: World, observation: Observation, reports: di
     if observation.disk.state is not DiskState.EMPTY:
         return f"this node's disk is not empty ({observation.disk.state}): {advice}"
     if observation.disk.archives:
-        return f"this node has an archive of earlier data: {advice}"
+        return f"this node has earlier data in quarantine: {advice}"
     group = world.group.describe_group(frozenset({own_instance_id, *reports}))
     living = {instance.id for instance in group.instances.values() if instance.state != "terminated"} - {own_instance_id}
     holders = [
@@ -126,7 +126,7 @@ def describe_nodes_with_data(world: World, observation: Observation, reports: di
 
 
 def find_known_cluster_id(world: World, settings: Settings, identities: list[ClusterIdentity]) -> str | None:
-    """Return the cluster id in the reports or in the cluster id marker; else None. Raises Refused if there are two ids."""
+    """Return the cluster id in the reports or in the cluster id marker; else None. Raises CommandRefused if there are two ids."""
     marker_id = world.store.get_secret(settings.aws.witness)
     known_ids = {identity.cluster_id for identity in identities} | ({marker_id} if marker_id else set())
     if len(known_ids) > 1:

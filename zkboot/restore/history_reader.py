@@ -52,7 +52,7 @@ class ZnodeHistory(NamedTuple):
 def read_znode_history(
     repository: BackupRepository, cluster_id: str, path: str, include_descendants: bool, since: RestorePoint = LATEST
 ) -> ZnodeHistory:
-    """Return the history of the znode `path`, and optionally of its descendants. Raises ZkbootError, Damaged, UnknownFact."""
+    """Return the history of the znode `path`, and optionally of its descendants. Raises ZkbootError, DamagedData, UnknownFact."""
     covered = stream_coverage.find_stream_coverage(repository, cluster_id, since)
     depth = SubtreeDepth.ALL if include_descendants else SubtreeDepth.ZNODE_ONLY
     chain = covered.chain
@@ -66,9 +66,8 @@ def read_znode_history(
         header = decode_header(record)
         for change in tree.apply_transaction(record, "the stream"):
             size = len(change.data) if change.is_create or change.kind in SET_DATA_TYPES else None
-            if covered.gaps or since.is_reached_at(
-                header.zxid, header.time_ms / 1000
-            ):  # earlier events tell what existed before a gap
+            # Earlier events tell what existed before a gap.
+            if covered.gaps or since.is_reached_at(header.zxid, header.time_ms / 1000):
                 events.append(
                     ZnodeEvent(header.zxid, header.time_ms / 1000, _name_action(change), change.path, header.session, size)
                 )

@@ -23,9 +23,8 @@ from zkboot.zookeeper.file_formats.znode_tree import Stat, Znode
 from zkboot.zookeeper.protocol.client_session import Session
 
 ZNODES_PER_BATCH = 200  # a server throttles its clients when it has 1,000 outstanding requests
-MULTI_HEADER = struct.Struct(
-    ">i?i"
-)  # before each operation of a transaction, and before each result: its type, the end, an error
+# Before each operation of a transaction, and before each result: its type, the end, an error.
+MULTI_HEADER = struct.Struct(">i?i")
 MULTI_TERMINATOR = MULTI_HEADER.pack(-1, True, -1)
 REQUEST_HEADER_BYTES = 8  # the request's xid and its type
 ERROR_RESULT_TYPE = -1  # the type of every result of a refused transaction
@@ -92,7 +91,7 @@ def _convert_client_stat(stat: Any, aversion: int) -> Stat:
 
 
 def require_unchanged(session: Session, changes: Sequence[ZnodeChange]) -> None:
-    """Raise Stale if a znode that is to be changed or deleted is no longer the znode that was read.
+    """Raise StaleState if a znode that is to be changed or deleted is no longer the znode that was read.
 
     The transaction checks the versions, but a znode that was deleted and created again can have the same version.
     """
@@ -111,7 +110,7 @@ def require_unchanged(session: Session, changes: Sequence[ZnodeChange]) -> None:
 
 
 def set_acls(session: Session, path: str, acls: Sequence[Acl], version: int) -> None:
-    """Give a live znode these ACLs. Raises Stale if its present ACLs do not have this version."""
+    """Give a live znode these ACLs. Raises StaleState if its present ACLs do not have this version."""
     session.reset_deadline()
     try:
         session.await_result(session.client.set_acls_async(path, _to_kazoo_acls(acls), version))
@@ -120,7 +119,10 @@ def set_acls(session: Session, path: str, acls: Sequence[Acl], version: int) -> 
 
 
 def commit_transaction(session: Session, changes: Sequence[ZnodeChange]) -> None:
-    """Carry out all changes in one transaction, or none. Raises Stale if a client has changed one of the znodes meanwhile."""
+    """Carry out all changes in one transaction, or none.
+
+    Raises StaleState if a client has changed one of the znodes meanwhile.
+    """
     session.reset_deadline()
     answer = session.client.handler.async_result()
     operations = (_serialize_change(change) * len(list(repeats)) for change, repeats in groupby(changes))

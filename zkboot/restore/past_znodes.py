@@ -19,7 +19,7 @@ from zkboot.zookeeper.file_formats.znode_tree import Subtree, SubtreeDepth, Znod
 def read_znodes_at(
     repository: BackupRepository, chain: point_in_time.RestoreChain, path: str, depth: SubtreeDepth = SubtreeDepth.ALL
 ) -> dict[str, Znode]:
-    """Return the subtree at `path` as it was at the chain's end; {} if it did not exist. Raises Damaged, UnknownFact."""
+    """Return the subtree at `path` as it was at the chain's end; {} if it did not exist. Raises DamagedData, UnknownFact."""
     tree = read_subtree_from_backup(repository, chain.manifest, path, depth)
     for block in chain.stream.read_blocks(chain.spans):
         for record in block.find_records_containing(tree.relevant_byte_patterns):
@@ -64,7 +64,7 @@ def read_subtree_from_backup(
 def read_backup_blocks(
     repository: BackupRepository, manifest: Manifest, load_snapshot: Callable[[BinaryIO, str], None]
 ) -> Iterator[log_blocks.LogBlock]:
-    """Pass a backup's snapshot and its name to `load_snapshot`, then yield the transactions after it. Raises Damaged."""
+    """Pass a backup's snapshot and its name to `load_snapshot`, then yield the transactions after it. Raises DamagedData."""
     tarball_chunks = repository.read_tarball(manifest.name)
     with progress.show_progress_bar(f"reading backup {manifest.name}", manifest.uncompressed_bytes) as advance_progress:
         for file, stream in tarball.iter_files(

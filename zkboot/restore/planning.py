@@ -36,7 +36,8 @@ def plan_restore(
 ) -> plans.RestorePlan:
     """Return the plan for a request. Its backup is verified now if it never was, and fits this cluster and this node's disks.
 
-    Raises Refused, UsageError, Unfit, NoRoom, Damaged or UnknownFact; the cluster is unchanged then.
+    Raises CommandRefused, UsageError, IncompatibleSettings, NotEnoughDiskSpace, DamagedData or UnknownFact; the cluster is
+    unchanged then.
     """
     # Decide whose data is restored.
     listing = repository.list_backups()
@@ -168,9 +169,8 @@ def extend_with_shutdown_reports(
 
     Also return the zxids that these reports prove to include every acknowledged write.
     """
-    if (
-        chain.stream.metadata.listing_error or repository.location.as_of
-    ):  # the ensemble may have run again after the time of `--as-of`
+    # The ensemble may have run again after the time of `--as-of`.
+    if chain.stream.metadata.listing_error or repository.location.as_of:
         return chain, []
     lossless_ends = shutdown_reports.find_lossless_end_zxids(repository, ClusterIdentity(chain.cluster_id, chain.generation))
     for last_zxid in lossless_ends:
@@ -192,7 +192,7 @@ def verify_chain_and_capacity(
 ) -> RestoreChain:
     """Verify the backup and the stream, and check that this cluster's settings and this node's disks can take them.
 
-    Return the chain as far as the stream is undamaged. Raises Unfit, NoRoom, Damaged, UnknownFact.
+    Return the chain as far as the stream is undamaged. Raises IncompatibleSettings, NotEnoughDiskSpace, DamagedData, UnknownFact.
     """
     entry = chain.entry
     manifest = chain.manifest

@@ -15,6 +15,5 @@ def parse_inclusive_restore_point(text: str) -> RestorePoint:
     if restore_point.zxid is not None:
         return restore_point._replace(zxid=restore_point.zxid + 1)
     assert restore_point.timestamp is not None
-    return restore_point._replace(
-        timestamp=restore_point.timestamp + 0.0005
-    )  # the times of transactions are in whole milliseconds
+    # The times of transactions are in whole milliseconds.
+    return restore_point._replace(timestamp=restore_point.timestamp + 0.0005)

@@ -57,7 +57,7 @@ class ResolvedSource(NamedTuple):
 
 
 def resolve_source(repository: BackupRepository, source: RestoreSource) -> ResolvedSource:
-    """Read a source's manifest, and list its stream. Raises Damaged if the backup or a segment is missing, UnknownFact."""
+    """Read a source's manifest, and list its stream. Raises DamagedData if the backup or a segment is missing, UnknownFact."""
     manifest = repository.read_manifest(source.backup_name)
     lineage_stream = (
         None
@@ -77,7 +77,7 @@ def unpack(
 ) -> None:
     """Write the source's files into quarantine as `quarantine_name`, for the seed with that identity.
 
-    Raises Damaged, Unfit, SeedDiskTooSmall, UnknownFact.
+    Raises DamagedData, IncompatibleSettings, SeedDiskTooSmall, UnknownFact.
     """
     quarantine_folder = Quarantine(settings.node.data_dir, settings.node.data_log_dir, settings.node.conf_dir)
     manifest = resolved.manifest
@@ -118,12 +118,13 @@ def _write_backup(resolved: ResolvedSource, writer: DataFileWriter, log: LogCall
     name = manifest.name
     began = time.monotonic()
     log(
-        f"restoring {name}: an archive of {format_size(manifest.size)}, "
+        f"restoring {name}: a tarball of {format_size(manifest.size)}, "
         f"{format_size(manifest.uncompressed_bytes)} in {len(manifest.files)} files"
     )
     snapshot = writer.extract_backup(manifest, resolved.repository.read_tarball(name), "restoring")
     log(
-        f"the backup {name} is whole: verified to 0x{manifest.last:x}, {format_size_and_rate(manifest, time.monotonic() - began)}"
+        f"the backup {name} is intact: verified to 0x{manifest.last:x},"
+        f" {format_size_and_rate(manifest, time.monotonic() - began)}"
     )
     return snapshot
 
@@ -142,7 +143,7 @@ def _write_stream(resolved: ResolvedSource, settings: Settings, writer: DataFile
         files.write_atomically(f"{settings.node.run_dir}/{OVERSIZED_STREAM_FILE}", f"{size} {resolved.source}")
         raise OSError(errno.ENOSPC, "the stream does not fit")
     count = sum(part.last_zxid - part.after_zxid for part in spans)
-    log(f"the stream is whole: {count} transactions, up to 0x{last_zxid:x}, in {format_duration(time.monotonic() - began)}")
+    log(f"the stream is intact: {count} transactions, up to 0x{last_zxid:x}, in {format_duration(time.monotonic() - began)}")
 
 
 def _read_oversized_stream_bytes(resolved: ResolvedSource, settings: Settings) -> int:
@@ -175,7 +176,10 @@ def summarize_backup(manifest: Manifest, age_seconds: float | None) -> BackupSum
 
 
 def require_disk_space(manifest: Manifest, settings: Settings, stream_bytes: int = 0) -> None:
-    """Raise NoRoom unless the disks have room for the backup's files and for `stream_bytes` of later logs. Raises UnknownFact."""
+    """Raise NotEnoughDiskSpace unless the disks have room for the backup's files and for `stream_bytes` of later logs.
+
+    Raises UnknownFact.
+    """
     with files.os_errors_as_unknown_fact():
         for folder, needed in compute_needed_bytes_by_disk(manifest, settings, stream_bytes).items():
             if files.free_bytes(folder) < needed:

@@ -22,7 +22,7 @@ def select_backup(
     """Return the backup that the request names, or else the newest backup before its restore point.
 
     That backup is of the requested cluster, of the preferred cluster, or of the only cluster with backups. If several other
-    clusters have backups, only the operator can choose. Raises Refused.
+    clusters have backups, only the operator can choose. Raises CommandRefused.
     """
     if request.backup_name is not None:
         entry = listing.require_backup(request.backup_name)
@@ -49,7 +49,10 @@ def select_backup(
 def decide_source_cluster_id(
     repository: BackupRepository, settings: Settings, request: RestoreRequest, selected: Manifest, own_cluster_id: str | None
 ) -> str:
-    """Return the id of the cluster whose data is restored. Raises Refused for another cluster, unless the request allows it."""
+    """Return the id of the cluster whose data is restored.
+
+    Raises CommandRefused for another cluster, unless the request allows it.
+    """
     if selected.cluster_id == own_cluster_id:
         return own_cluster_id
     if (
@@ -71,7 +74,7 @@ def read_own_cluster_id(world: World, settings: Settings) -> str | None:
 
 
 def find_default_cluster_id(world: World, repository: BackupRepository, settings: Settings) -> str:
-    """Return the id of this cluster, or else of the only cluster with backups in the repository. Raises Refused."""
+    """Return the id of this cluster, or else of the only cluster with backups in the repository. Raises CommandRefused."""
     any_cluster = RestoreRequest(None, None, allow_other_cluster=True)
     return (
         read_own_cluster_id(world, settings)
@@ -80,7 +83,7 @@ def find_default_cluster_id(world: World, repository: BackupRepository, settings
 
 
 def find_only_cluster_id(repository: BackupRepository) -> str:
-    """Return the id of the only cluster with backups in the repository. Raises Refused if there are none or several."""
+    """Return the id of the only cluster with backups in the repository. Raises CommandRefused if there are none or several."""
     writers = repository.manifests_by_cluster_id()
     if len(writers) != 1:
         raise refuse_none_or_many_clusters(repository, writers, "")

@@ -103,7 +103,7 @@ def compute_stream_extent(listed_segments: Sequence[Segment], after_zxid: int, n
 
 
 def estimate_stream_bytes(repository: BackupRepository, backup: Manifest) -> int:
-    """Estimate how many bytes of log a restore makes of the stream after a backup. Raises Damaged, UnknownFact."""
+    """Estimate how many bytes of log a restore makes of the stream after a backup. Raises DamagedData, UnknownFact."""
     store = repository.store
     identity = ClusterIdentity(backup.cluster_id, backup.generation)
     covering = segments.select_covering_segments(_list_segments_from(repository, identity, backup.last)[0], backup.last)

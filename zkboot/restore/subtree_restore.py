@@ -112,7 +112,7 @@ def compare_with_past(
 ) -> SubtreeComparison:
     """Compare the live subtree at `path` with its past, which `read_past` gives. Nothing is changed.
 
-    Raises Refused if the znode did not exist at the restore point, or cannot be restored.
+    Raises CommandRefused if the znode did not exist at the restore point, or cannot be restored.
     """
     with ensemble.open_session() as session:
         session.await_result(session.client.sync_async("/"))  # this node's server may be behind
@@ -140,7 +140,7 @@ def compare_with_past(
 
 
 def require_restorable(past: ZnodesByPath, current: ZnodesByPath, plan: SubtreePlan, max_request_bytes: int) -> None:
-    """Raise Refused if it is certain that a znode cannot be restored."""
+    """Raise CommandRefused if it is certain that a znode cannot be restored."""
     for path, znode in current.items():
         if znode.kind == "ephemeral" and path in past and past[path].kind != "ephemeral":
             advice = f"stop the client with session 0x{znode.stat.ephemeral_owner % (1 << 64):x} first"

@@ -12,9 +12,8 @@ RELATIVE_TIME_PATTERN = re.compile(r"([0-9]+) ?(s|m|h|d|sec|min|second|minute|ho
 NUMBER_PATTERN = re.compile(r"(@?)([0-9]{9,})(\.[0-9]+)?")
 # A plain number tells by its size what it is. A zxid has its epoch above 32 bits, which Unix seconds reach only in 2106.
 ZXID_RANGE = range(make_zxid(1, 0), 1 << 63)
-UNIX_MILLISECONDS_RANGE = range(
-    1_500_000_000_000, 2_500_000_000_000
-)  # 2017 to 2049; the zxids of epochs 349 to 582 need their 0x
+# 2017 to 2049; the zxids of epochs 349 to 582 need their 0x.
+UNIX_MILLISECONDS_RANGE = range(1_500_000_000_000, 2_500_000_000_000)
 TIME_FORMATS_HINT = "a time such as 2026-11-22T10:47:00Z, '10m ago', or Unix seconds or milliseconds"
 
 

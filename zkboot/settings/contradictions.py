@@ -44,10 +44,10 @@ RELATIONS: Mapping[str, Callable[[Any, Any], Any]] = {
 
 def list_contradiction_rules() -> Iterator[ContradictionRule]:
     data_dirs = ("data_dir", "data_log_dir")
-    archive_reason = "zkboot archives the data folder as a whole, and the configuration must stay"
+    quarantine_reason = "zkboot quarantines the data folder as a whole, and the configuration must stay"
     for inner_dirs, outer_dirs, reason in (
-        (data_dirs, ("conf_dir",), archive_reason),
-        (("conf_dir",), data_dirs, archive_reason),
+        (data_dirs, ("conf_dir",), quarantine_reason),
+        (("conf_dir",), data_dirs, quarantine_reason),
         (("state_dir",), (*data_dirs, "volume", "log_volume"), "zkboot's own files must stay if the data is lost"),
         ((*data_dirs, "conf_dir", "state_dir"), ("run_dir",), "a reboot deletes this folder"),
     ):
@@ -58,7 +58,7 @@ def list_contradiction_rules() -> Iterator[ContradictionRule]:
     problem = "data_log_dir ({a}) must be the same as data_dir ({b}), or neither may be in the other"
     yield ContradictionRule("node.data_log_dir", "nested with", "node.data_dir", problem)
     for a, b, value in (("volume", "data_dir", "node.data_dir"), ("log_volume", "data_log_dir", "log dir")):
-        problem = f"{a} must be a folder above {b} ({{b}}), because the archives are there too, not {{a}}"
+        problem = f"{a} must be a folder above {b} ({{b}}), because the quarantine is there too, not {{a}}"
         yield ContradictionRule(f"node.{a}", "not above", value, problem, (f"node.{a}", f"node.{b}"))
 
     for a, b in combinations(PORT_SETTINGS, 2):

@@ -246,9 +246,8 @@ def build_jvm_flag_restrictions() -> dict[str, PropertyRestriction]:
         f"-Dzookeeper.{name}": PropertyRestriction(f"ZooKeeper reads {name} only from zoo.cfg: write it into [zookeeper.extra]")
         for name in (*ZOO_CFG_ONLY_PROPERTIES, FOUR_LETTER_WHITELIST_PROPERTY)
     }
-    restrictions["-Dzookeeper.server.realm"] = PropertyRestriction(
-        "", taken=".*"
-    )  # accepted: this option is for Kerberos, not a server line
+    # Accepted: this option is for Kerberos, not a server line.
+    restrictions["-Dzookeeper.server.realm"] = PropertyRestriction("", taken=".*")
     buffer_setting = SETTING_BY_PROPERTY["jute.maxbuffer"]
     restrictions["-Djute.maxbuffer"] = PropertyRestriction(
         f"zkboot writes it itself: set {buffer_setting} instead", setting=buffer_setting

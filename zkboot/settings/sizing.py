@@ -9,9 +9,8 @@ MIN_HEAP_BYTES = 128 * MIB
 MAX_HEAP_BYTES = 8192 * MIB
 HEAP_STEP_BYTES = 64 * MIB
 
-INTERNAL_RECORD_HEADROOM_BYTES = (
-    64 * MIB
-)  # for records that ZooKeeper itself writes: enough for the paths of a million ephemeral nodes
+# For records that ZooKeeper itself writes: enough for the paths of a million ephemeral nodes.
+INTERNAL_RECORD_HEADROOM_BYTES = 64 * MIB
 MAX_JUTE_BUFFER_BYTES = 2**31 - 1  # ZooKeeper cannot read a longer record or buffer
 
 INITIAL_HEAP_FLAG_PATTERN = re.compile(r"-(?:Xms|XX:InitialHeapSize=|XX:MinHeapSize=)([0-9]+[kKmMgGtT]?)")

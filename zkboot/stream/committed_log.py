@@ -153,9 +153,8 @@ class CommittedLogReader:
 
     def _infer_previous_zxid(self, zxid: int) -> int:
         """Return the zxid that precedes a record after a break in the log."""
-        snapshot_zxid = self._find_newest_snapshot_zxid(
-            zxid - 1
-        )  # if that snapshot was purged, only the first epoch follows from nothing
+        # If that snapshot was purged, only the first epoch follows from nothing.
+        snapshot_zxid = self._find_newest_snapshot_zxid(zxid - 1)
         return snapshot_zxid if _is_first_of_epoch(zxid) and (snapshot_zxid or epoch_of(zxid) == 1) else zxid - 1
 
     def _find_newest_snapshot_zxid(self, last_zxid: int) -> int:

@@ -83,7 +83,7 @@ def make_backup_only_chain(repository: BackupRepository, backup: BackupWithManif
 
 
 def read_chain_records(chain: RestoreChain) -> Iterator[data_files.LogEntry]:
-    """Yield the transactions after the backup, in order. Raises Damaged where some are missing or damaged, UnknownFact."""
+    """Yield the transactions after the backup, in order. Raises DamagedData where some are missing or damaged, UnknownFact."""
     return chain.stream.read_records(chain.spans)
 
 

@@ -309,7 +309,7 @@ class Stream:
                     break
 
     def read_segment(self, segment: Segment) -> Iterator[data_files.LogEntry]:
-        """Yield the records of one segment, also if it was merged since the listing. Raises Damaged, UnknownFact."""
+        """Yield the records of one segment, also if it was merged since the listing. Raises DamagedData, UnknownFact."""
         content = self._download_segment(segment)
         if content is None and self._relist_and_check_merged(segment):
             return self.read_records([Span(segment.after_zxid, segment.last_zxid)])

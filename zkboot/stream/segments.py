@@ -122,7 +122,7 @@ def parse_upload_time(content: bytes) -> float:
 
 
 def decode_records(content: bytes, key: str, max_record_bytes: int = data_files.MAX_LENGTH_BYTES) -> Iterator[LogEntry]:
-    """Yield a segment's records, each verified. Raises Damaged with the key, also if the last record is incomplete."""
+    """Yield a segment's records, each verified. Raises DamagedData with the key, also if the last record is incomplete."""
     plain = decompress_segment(content, key)
     end = data_files.LOG_HEADER_STRUCT.size
     with io.BytesIO(plain) as file:
@@ -135,7 +135,7 @@ def decode_records(content: bytes, key: str, max_record_bytes: int = data_files.
 
 
 def decode_blocks(content: bytes, key: str) -> list[log_blocks.LogBlock]:
-    """Return a segment's records in verified blocks. Raises Damaged with the key."""
+    """Return a segment's records in verified blocks. Raises DamagedData with the key."""
     plain = decompress_segment(content, key)
     decoded, end = log_blocks.parse_blocks(plain, data_files.LOG_HEADER_STRUCT.size)
     if end != len(plain) or not plain.startswith(data_files.LOG_MAGIC_AND_VERSION):

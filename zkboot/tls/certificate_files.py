@@ -19,9 +19,8 @@ from zkboot.errors import UsageError
 MAX_FILE_BYTES = 1 << 20  # the rest of a longer file is ignored
 PEM_BLOCK_PATTERN = re.compile(r"-----BEGIN ([A-Z0-9 #]+)-----(.*?)(?:-----END|\Z)", re.DOTALL)
 CERTIFICATE_LABEL_PATTERN = re.compile(r"(X509 )?CERTIFICATE|PKCS ?#?7.*|CMS")  # Windows labels PKCS 7 as CERTIFICATE
-PKCS12_HEADER_PATTERN = re.compile(
-    rb"\x30(\x80|\x82..|\x83...)\x02\x01\x03\x30", re.DOTALL
-)  # a sequence that begins with the version, 3
+# A sequence that begins with the version, 3.
+PKCS12_HEADER_PATTERN = re.compile(rb"\x30(\x80|\x82..|\x83...)\x02\x01\x03\x30", re.DOTALL)
 JAVA_KEY_STORE_MAGICS = (bytes.fromhex("feedfeed"), bytes.fromhex("cececece"))  # JKS and JCEKS
 CA_FILE_ADVICE = "name a file with the certificate of the CA that signs the clients' certificates"
 

@@ -9,11 +9,12 @@ from collections.abc import Collection
 
 from zkboot.model import TlsStage
 
+# The key is the value of the setting zookeeper.tls.
 STAGE_BY_TLS_SETTING = {
     "off": TlsStage.PLAIN,
     "on": TlsStage.TLS_ONLY,
     "required": TlsStage.TLS_ONLY,
-}  # by the setting zookeeper.tls
+}
 
 
 def choose_compatible_stage(desired: TlsStage, member_stages: Collection[TlsStage]) -> TlsStage:

@@ -139,7 +139,7 @@ def try_copy_missing_backups(
 def copy_missing_backups(
     primary: BackupRepository, copy_repository: BackupRepository, author: str, renew_lease: Callable[[], None], log: LogCallback
 ) -> None:
-    """Make the missing copies. `renew_lease` raises if this node has lost the lease. Raises Damaged, UnknownFact."""
+    """Make the missing copies. `renew_lease` raises if this node has lost the lease. Raises DamagedData, UnknownFact."""
     originals = primary.list_backups()
     copies = copy_repository.list_backups()
     for name, suffix in find_uncopied_drill_markers(originals, copies).items():
@@ -176,7 +176,7 @@ def has_name_conflict(copy_repository: BackupRepository, manifest: Manifest) -> 
 def copy_backup(
     primary: BackupRepository, copy_repository: BackupRepository, manifest: Manifest, renew_lease: Callable[[], None]
 ) -> None:
-    """Copy one backup to the copy bucket. Raises Damaged if the tarball is no longer intact: then nothing is stored."""
+    """Copy one backup to the copy bucket. Raises DamagedData if the tarball is no longer intact: then nothing is stored."""
     key = copy_repository.object_key(manifest.name, TARBALL_SUFFIX)
     copy_repository.store.abort_unfinished(key)
     upload = copy_repository.store.upload(key, manifest.size)

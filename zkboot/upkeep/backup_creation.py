@@ -52,7 +52,7 @@ def create_and_verify_backup(
 ) -> Manifest | None:
     """Create one backup and verify it. This node must hold the lease. Returns None if no new backup was necessary.
 
-    Raises Stale if the lease was lost, Damaged, UnknownFact. A failed upload leaves no objects.
+    Raises StaleState if the lease was lost, DamagedData, UnknownFact. A failed upload leaves no objects.
     """
     require_no_divergence(world, node)
     if held_lease.last_upload_key and repository.store.abort_unfinished(held_lease.last_upload_key):
@@ -177,9 +177,8 @@ def confirm_existing_backup_suffices(
         except DamagedData as damage:
             log_damage(entry, damage)
             continue
-        if (
-            has_same_data and entry.verified_at is None
-        ):  # reading the backup back took time, and clients may have written meanwhile
+        # Reading the backup back took time, and clients may have written meanwhile.
+        if has_same_data and entry.verified_at is None:
             log(f"no new backup is made: {entry.name} holds all data that this node had before that backup was verified")
         elif has_same_data:
             mark_current_if_proven(repository, node, manifest, log)
@@ -211,7 +210,10 @@ def upload_backup(
     held_lease: lease.Lease,
     log: LogCallback,
 ) -> Manifest:
-    """Upload the tarball, then the manifest. Raises Damaged if a file changed meanwhile. After an error the upload is aborted."""
+    """Upload the tarball, then the manifest.
+
+    Raises DamagedData if a file changed meanwhile. After an error the upload is aborted.
+    """
     name, written = upload_tarball(repository, settings, file_set, start.earlier_backups, held_lease, log)
     manifest = Manifest(
         name=name,
@@ -277,7 +279,7 @@ def commit_manifest(
 
 
 def require_unchanged_identity(settings: Settings, node: NodeFacts) -> None:
-    """Raise Stale if this node's data was replaced by that of another cluster or generation during the copy."""
+    """Raise StaleState if this node's data was replaced by that of another cluster or generation during the copy."""
     if read_disk_identity(settings) != node.identity:
         raise StaleState("this node's data was replaced during the copy; the backup is discarded")
 

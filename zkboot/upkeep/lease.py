@@ -89,7 +89,7 @@ class Lease:
     def renew(self) -> None:
         """Check that this node still holds the lease, and renew it for its full time.
 
-        Raises Stale if another node holds the lease now, UnknownFact.
+        Raises StaleState if another node holds the lease now, UnknownFact.
         """
         with self._lock:
             try:

@@ -58,7 +58,10 @@ def delete_superseded_data(
                 with step("give up archive"):
                     node_quarantine.mark_for_deletion(entry)
                 node_quarantine.delete_marked_entries()
-                log(f"deleted the archive {entry.name}, up to 0x{entry.zxid:x}: backup {backup.name} is newer, and verified")
+                log(
+                    f"deleted the quarantined data {entry.name}, up to 0x{entry.zxid:x}:"
+                    f" backup {backup.name} is newer, and verified"
+                )
 
 
 def is_superseded_by_backup(entry: QuarantineEntry, age: float, backup: BackupSummary) -> bool:

@@ -94,7 +94,7 @@ def back_up_if_due(
     if not settings.backup.copy_bucket:  # with a copy bucket, the age of the copies is reported instead
         update_age_file(settings, backups, gap, backups)
     clean_quarantine = partial(quarantine_cleanup.delete_superseded_data, world, primary, settings, backups, log)
-    try_or_log("archives of earlier data are not deleted", clean_quarantine, log)
+    try_or_log("quarantined data is not deleted", clean_quarantine, log)
     terminating = world.metadata.is_terminating()
     termination_stalled = terminating and due_checks.is_termination_stalled(world, settings, backups.listed_at)
     overdue, by_volume = compute_overdue_and_cause(primary, settings, backups, gap, termination_stalled, log)

@@ -230,7 +230,7 @@ class NodeDisk:
         with files.os_errors_as_unknown_fact():
             generation = GenerationFile.read(self._data_dir)
             if generation is None or not generation.seeded:
-                raise ZkbootError(f"{self._data_dir} was not built by this node as a seed: nothing to fence")
+                raise ZkbootError(f"{self._data_dir} was not built by this node as a seed, so it cannot begin a generation")
             generation._replace(fenced=True).write(self._data_dir)
 
     def mark_generation_replaced(self) -> None:
@@ -251,7 +251,9 @@ class NodeDisk:
             allow_same_generation and disk.state is DiskState.DATA and disk.identity == identity
         )
         if not is_usable:
-            raise ZkbootError(f"{self._data_dir} already holds data of {disk.identity or 'no generation'}: archive it first")
+            raise ZkbootError(
+                f"{self._data_dir} already holds data of {disk.identity or 'no generation'}: move that data into quarantine first"
+            )
         return disk
 
     def _read_or_raise_unknown(self) -> Disk:

@@ -197,9 +197,8 @@ class Ensemble:
         self.tell: Callable[[str], None] = lambda text: None
         # Called with the leader when a majority has acknowledged a reconfiguration, before the leader sends the commit.
         self.committing: Callable[[Process], None] = lambda leader: None
-        self.committed: dict[
-            ClusterIdentity, Configuration
-        ] = {}  # the last committed configuration, even if no server still knows it
+        # The last committed configuration, even if no server still knows it.
+        self.committed: dict[ClusterIdentity, Configuration] = {}
         self.drop = 0.0  # the chance that one follower misses one transaction
         self.slow = 0.0  # the longest time of a joiner's copy, in seconds
 
@@ -355,9 +354,8 @@ class Ensemble:
             if leader.state is not State.LEADING or not looking.counts(leader) or not self._connected(looking, leader):
                 continue
             reachable = {leader} | {f for f in self.running if f.leader is leader and self._connected(looking, f)}
-            reachable = set(
-                non_observers(leader, reachable)
-            )  # an observer's answer does not count for the question which server leads
+            # An observer's answer does not count for the question which server leads.
+            reachable = set(non_observers(leader, reachable))
             if not looking.enough(reachable):
                 continue
             if looking.files.accepted_epoch > leader.files.current_epoch:

@@ -25,9 +25,8 @@ from zkboot.zookeeper.file_formats import txnlog
 
 T = TypeVar("T")
 TIMEOUT_SECONDS = 60.0  # simulated seconds that a condition may take to become true
-FIRST_TRANSACTION_OFFSET = (
-    16 + 8 + 4
-)  # offset of the first transaction in a log: after the file's header, the checksum and the length
+# Offset of the first transaction in a log: after the file's header, the checksum and the length.
+FIRST_TRANSACTION_OFFSET = 16 + 8 + 4
 FAILED_ELECTION_ROUNDS = 4  # rounds without a result after which an election will not succeed
 
 

@@ -92,7 +92,7 @@ def deviations_from_plan(node: Node, cycle: CycleResult) -> Iterator[str]:
         yield f"it decided {cycle.decision}"
     if completed and plan.action not in (Action.CREATE, Action.STOP_FOR_INTENT) and not cycle.message.startswith(plan.reason):
         yield f"it said: {cycle.message}"  # those two say how far they have come
-    if "archive" in calls and "archive" not in plan.reason:
+    if "archive" in calls and "quarantine" not in plan.reason:
         view, state = ClusterView(seen), seen.disk.state
         if state is DiskState.DAMAGED or (
             state is DiskState.DATA and (view.accepted_epoch_is_ahead_of_leader or not view.disk_is_of_current_generation)

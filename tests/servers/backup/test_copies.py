@@ -96,9 +96,8 @@ def test_each_backup_is_copied_and_read_back_there(place: BackupNode, server: Ma
 def test_a_second_bucket_that_denies_costs_the_backup_nothing_and_gets_it_later(
     place: BackupNode, server: Machine, vault: Path
 ) -> None:
-    age_file.delete_age_file(
-        place.settings.node.state_dir
-    )  # a backup's name is its second, so another test's backup may have the same name
+    # A backup's name is its second, so another test's backup may have the same name.
+    age_file.delete_age_file(place.settings.node.state_dir)
     good = vault.read_text()
     vault.write_text(good.replace(ADMIN_SECRET, "x").replace(ADMIN_KEY, "AKIANOBODY"))
     credentials.clear_credentials_cache()
@@ -261,9 +260,8 @@ def test_another_regions_copies_under_the_prefix_neither_stand_for_ones_own_nor_
     ):
         place._admin.put_object(Bucket=SECOND, Key=PREFIX + later[0] + ending, Body=body)
     assert second
-    sending, _ = [
-        second.upload(PREFIX + name + TARBALL_SUFFIX, 1) for name in (later[1], own.name)
-    ]  # and this cluster's killed copy
+    # And this cluster's killed copy.
+    sending, _ = [second.upload(PREFIX + name + TARBALL_SUFFIX, 1) for name in (later[1], own.name)]
     place.second = second
     place.typed()
     assert copied(place) == whole(own.name) | whole(later[0]), place.said

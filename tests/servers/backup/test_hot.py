@@ -216,7 +216,7 @@ def test_what_is_wrong_in_the_bucket_is_named(place: BackupNode, ensemble: list[
         ):
             place.verify(manifest)
     place.put(name, good[:-100])
-    with pytest.raises(DamagedData, match=rf"offset {len(good) - 100}: the archive is shorter"):
+    with pytest.raises(DamagedData, match=rf"offset {len(good) - 100}: the tarball is shorter"):
         place.verify(manifest)
     place.remove(name)
     with pytest.raises(DamagedData, match=r"\.tar\.gz does not exist, although its manifest does"):
@@ -418,9 +418,9 @@ def test_what_was_set_aside_goes_once_a_newer_backup_is_verified(
     with monkeypatch.context() as cut_off:
         cut_off.setattr(quarantine_cleanup, "read_node_facts", lambda *_: SimpleNamespace(quorum=None))
         place.scheduled()
-    assert archives.list_complete_entries() and "archives of earlier data are not deleted: no quorum was found" in place.said
+    assert archives.list_complete_entries() and "quarantined data is not deleted: no quorum was found" in place.said
     place.scheduled()
-    told = f"deleted the archive {name}, up to 0x100000001: backup {place.newest().name} is newer, and verified"
+    told = f"deleted the quarantined data {name}, up to 0x100000001: backup {place.newest().name} is newer, and verified"
     assert told in place.said and not [*(ensemble[1].data.parent / "archive").iterdir()]
 
 

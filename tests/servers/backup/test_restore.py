@@ -56,9 +56,9 @@ def test_a_server_goes_on_from_it_and_above_all_that_was_seen(place: BackupNode,
     disk = other.disk.inspect()
     assert disk.state is DiskState.EMPTY and [archive.name for archive in disk.archives] == [RESTORE_NAME]
     started, ended_with = other.said
-    assert started.startswith(f"restoring {manifest.name}: an archive of ")
+    assert started.startswith(f"restoring {manifest.name}: a tarball of ")
     assert (
-        f"is whole: verified to 0x{manifest.last:x}, {seed_files.format_size(manifest.uncompressed_bytes)}, an archive of "
+        f"is intact: verified to 0x{manifest.last:x}, {seed_files.format_size(manifest.uncompressed_bytes)}, a tarball of "
         in ended_with
     )
     assert ended_with.endswith("/s)")
@@ -187,7 +187,7 @@ def test_a_corrupted_byte_anywhere_is_found_and_the_disk_is_as_it_was(
     [
         (lambda fields: fields | {"files": [fields["files"][0] | {"path": "version-2/../../x"}]}, "path must be a snapshot"),
         (lambda fields: fields | {"files": fields["files"][:1]}, "has more than the .* files of its manifest|holds transactions"),
-        (lambda fields: fields | {"size": fields["size"] - 1}, "the archive is shorter or longer|pieces"),
+        (lambda fields: fields | {"size": fields["size"] - 1}, "the tarball is shorter or longer|pieces"),
         (lambda fields: fields | {"last": "0x1"}, "by its manifest"),
     ],
     ids=["a-name-that-leaves-the-folder", "a-file-too-many", "another-size", "another-end"],

@@ -38,10 +38,11 @@ def test_the_right_server_is_restarted(region: Region, name: str) -> None:
 def test_with_required_tls_an_observer_local_sessions_and_prometheus(region: Region, watched: AlarmWatcher) -> None:
     """A pause holds each restart back, so that the test can see what an operator sees meanwhile."""
     local = {"localSessionsEnabled": True, "localSessionsUpgradingEnabled": True}
+    # Any port: these machines share 127.0.0.1.
     provider = {
         **metrics_properties.build_properties(1),
         "metricsProvider.httpPort": 0,
-    }  # any port: these machines share 127.0.0.1
+    }
     dns = hosted(region)
     settings = {"dns": dns, "zookeeper": {"tls": "required", "extra": local | provider}}
     zk, far = watched.group(3, settings), watched.group(1, settings, "zk.observers")

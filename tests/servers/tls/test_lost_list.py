@@ -159,9 +159,8 @@ def test_issue_keeps_a_certificate_unless_it_was_revoked(zk: Cluster) -> None:
     zk.lose_ledger()
     assert zk.issue("kafka") == file
     zk.revoke("kafka")
-    zk.store.create_secret(
-        client_trust.build_client_parameter_name(zk.name, "kafka"), file
-    )  # SSM may still answer with what was deleted
+    # SSM may still answer with what was deleted.
+    zk.store.create_secret(client_trust.build_client_parameter_name(zk.name, "kafka"), file)
     assert zk.issue("kafka") != file
 
 

@@ -25,12 +25,13 @@ MEMORY = 7700 * sizing.MIB  # of an m7i.large
 # Seconds for each sample. The first ones do not count: after 20 s on two cores, compilers still took half of the CPU time.
 WARMING, AT_FULL_SPEED, AT_RATE = 12, 9, 7
 RATE = 3000  # requests a second
+# Ticks as in zoo_sample.cfg.
 OF_ZOOKEEPER = {
     "tick_time": 2000,
     "sync_limit": 5,
     "heap": sizing.compute_heap_size(MEMORY),
     "jvm_flags": (),
-}  # ticks as in zoo_sample.cfg
+}
 
 
 WHAT = {

@@ -97,7 +97,7 @@ def a_damaged_backup_is_read_back(scene: Scene) -> None:
     name = newest_backup_name(zk)
     zk.region.client("s3").put_object(Bucket=BUCKET, Key=f"{backup_key_prefix(zk)}{name}.tar.gz", Body=b"gone")
     scene.arm(machine)
-    assert "the archive is shorter" in scene.typed(machine, "verify", name, ends_with=EXIT_FAILED)
+    assert "the tarball is shorter" in scene.typed(machine, "verify", name, ends_with=EXIT_FAILED)
     assert "DAMAGED" in machine.zkboot("backups").stdout
     delete_backup(zk, name)
 

@@ -55,9 +55,8 @@ def until_cured(ailment: Ailment, scene: Scene, struck: Struck) -> End:
             return False
         if answer.mode == "observer" and ailment is not NO_COMMITS:  # it serves without its election port, and without its log
             return True
-        return (
-            ailment is not gray.close_election_port and answer.zxid >> 32 > epoch
-        )  # an election gives it new threads for commits and flushes
+        # An election gives it new threads for commits and flushes.
+        return ailment is not gray.close_election_port and answer.zxid >> 32 > epoch
 
     for machine in struck:
         if answer := machine.answer():

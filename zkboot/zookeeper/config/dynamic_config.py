@@ -37,7 +37,7 @@ def parse_configuration(text: str, version: int = 0, client_port: int = Ports().
     """Parse the text of a dynamic configuration file, or of the znode /zookeeper/config.
 
     A `version=` line takes precedence over `version`. `client_port` is used for lines without a client port. Raises ValueError if
-    the text is no configuration, and Unsupported for weighted votes.
+    the text is no configuration, and UnsupportedSetup for weighted votes.
     """
     servers = []
     for key, value in parse_java_properties(text).items():
@@ -120,7 +120,7 @@ def read_committed(conf_dir: str) -> Configuration | None:
         return None
     configuration = read_config_file(path, _version_from_file_name(path))
     if configuration is None:
-        raise UnknownFact(f"{zoo_cfg_path(conf_dir)} names {path}, which is not there: put it back, or archive the node's data")
+        raise UnknownFact(f"{zoo_cfg_path(conf_dir)} names {path}, which is not there: put it back, or move the node's data away")
     return resolve_host_names(configuration)
 
 

@@ -45,9 +45,8 @@ from zkboot.zookeeper.file_formats.transactions import SET_ACL, SET_DATA_TYPES, 
 AclList = tuple[Acl, ...]
 
 LOST_ACL_PLACEHOLDER: AclList = (Acl(0, "digest", "zkboot:lost-acl"),)  # grants nothing, so only the super user can use the znode
-MAX_TRAILER_BYTES = (
-    3 * SEAL_STRUCT.size + DIGEST_STRUCT.size + LAST_ZXID_STRUCT.size
-)  # bytes at the end of a snapshot that hold all of its seals
+# Bytes at the end of a snapshot that hold all of its seals.
+MAX_TRAILER_BYTES = 3 * SEAL_STRUCT.size + DIGEST_STRUCT.size + LAST_ZXID_STRUCT.size
 
 
 # --- choosing a snapshot
@@ -121,7 +120,7 @@ def add_missing_acl_lists(
 ) -> None:
     """Add the missing ACL lists to a snapshot in a version-2 folder. The file is replaced atomically.
 
-    Raises Damaged. Raises OSError, also if the disk has no room for a copy of the snapshot.
+    Raises DamagedData. Raises OSError, also if the disk has no room for a copy of the snapshot.
     """
     if not snapshot.paths_missing_acls:
         return
@@ -220,7 +219,7 @@ class AclProblems(NamedTuple):
 def compute_expected_acls(snapshot: data_files.DataFile, log_folder: str, last_zxid: int) -> dict[bytes, AclList | None]:
     """Return the ACLs that a snapshot and its logs describe at `last_zxid`, except the ACLs that are open to everybody.
 
-    The root's path is empty. Raises Damaged, OSError.
+    The root's path is empty. Raises DamagedData, OSError.
     """
     expected = {path: acls for path, acls in _read_snapshot_acls(snapshot.path) if acls != znode_tree.OPEN_ACL}
     interned_lists: dict[AclList, AclList] = {}  # millions of znodes may have the same few lists
@@ -237,7 +236,7 @@ def compute_expected_acls(snapshot: data_files.DataFile, log_folder: str, last_z
 
 
 def verify_loaded_acls(snapshot_path: str, expected: Mapping[bytes, AclList | None]) -> AclProblems:
-    """Check the ACL of every znode in the snapshot that a server wrote after its start. Raises Damaged, OSError."""
+    """Check the ACL of every znode in the snapshot that a server wrote after its start. Raises DamagedData, OSError."""
     problems = AclProblems([], [])
     for path, acls in _read_snapshot_acls(snapshot_path):
         if acls is None or acls != expected.get(path, znode_tree.OPEN_ACL):

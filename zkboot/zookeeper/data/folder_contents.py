@@ -121,7 +121,7 @@ class DataFolderReader:
     def prepare_snapshots_for_start(self) -> FolderContents:
         """Change the snapshots so that a server loads the result of `choose_contents_for_start`, with the right ACLs.
 
-        Returns these contents. Every server that zkboot starts needs this step first. Raises Damaged, UnknownFact, OSError.
+        Returns these contents. Every server that zkboot starts needs this step first. Raises DamagedData, UnknownFact, OSError.
         """
         chosen = self.choose_contents_for_start()
         if chosen.snapshot and not chosen.damage:
@@ -181,7 +181,7 @@ class DataFolderReader:
         )
 
     def _find_newest_valid_snapshot(self, excluded_snapshots: Mapping[int, DamagedData]) -> data_files.SnapshotInfo | None:
-        """Return the newest intact snapshot. Raises Damaged if there are finished snapshots, but none of them is intact."""
+        """Return the newest intact snapshot. Raises DamagedData if there are finished snapshots, but none of them is intact."""
         first_damage: DamagedData | None = None
         self._damaged_snapshot_zxids = []
         for zxid, path in reversed(data_files.list_data_files(self.snapshot_folder, data_files.SNAPSHOT_PREFIX)):

@@ -217,7 +217,7 @@ class Quarantine:
         free += sum(os.path.getsize(path) for path in copies)
         return (
             f"the leader's data does not fit into the {free >> 20} MiB that are free here: enlarge the volume, or remove old"
-            f" archives from {self._folder}"
+            f" quarantined data from {self._folder}"
         )
 
     def _move_config_files(self, target_folder: str) -> None:
@@ -265,4 +265,6 @@ class Quarantine:
             identity = ClusterIdentity(fields["cluster_id"], fields["generation"]) if fields["cluster_id"] is not None else None
             return QuarantineEntry(name, identity, fields["current_epoch"], int(fields["zxid"], 16), bool(fields["damaged"]))
         except (KeyError, ValueError, TypeError) as error:
-            raise UnknownFact(f"{path}: not the manifest of an archive ({error!r}); an operator must check this file") from error
+            raise UnknownFact(
+                f"{path}: not the manifest of quarantined data ({error!r}); an operator must check this file"
+            ) from error

@@ -35,7 +35,7 @@ class SessionsAndCounters:
     """The sessions in a server's files, the owner of each ephemeral znode, and the sequence counter of each parent.
 
     A sequence counter is the number of children that a znode has ever had. `sequence_counters` also has those `extra_parents`
-    that exist and never had a child. The constructor raises Damaged, UnknownFact, OSError.
+    that exist and never had a child. The constructor raises DamagedData, UnknownFact, OSError.
     """
 
     def __init__(
@@ -52,9 +52,8 @@ class SessionsAndCounters:
         self.ephemeral_owners: dict[bytes, int] = {}
         self.sequence_counters: dict[bytes, int] = {}  # the root's path is empty
         self._extra_parents = extra_parents
-        self._sessions_closed_without_paths: set[int] = (
-            set()
-        )  # the transactions that closed these sessions do not name their znodes
+        # The transactions that closed these sessions do not name their znodes.
+        self._sessions_closed_without_paths: set[int] = set()
         snapshot_path = dict(data_files.list_data_files(reader.snapshot_folder, data_files.SNAPSHOT_PREFIX))[snapshot_zxid]
         with open(snapshot_path, "rb") as raw_file, data_files.open_decompressed(raw_file, snapshot_path) as file:
             self._load_snapshot(znode_tree.SnapshotScanner(file, snapshot_path))
@@ -129,8 +128,8 @@ def write_reset_log(
     """Write the log atomically. Returns a message for zkboot's log; "" if the transaction log exists already, or would be empty.
 
     `max_record_bytes` is the longest payload that the server loads. `now` is in seconds since 1970. Without
-    `skip_sequence_numbers`, only the sessions end. Pass `disk_contents` if they were read already. Raises Damaged, UnknownFact,
-    OSError.
+    `skip_sequence_numbers`, only the sessions end. Pass `disk_contents` if they were read already. Raises DamagedData,
+    UnknownFact, OSError.
     """
     first_zxid = make_zxid(epoch, 1)
     logs = data_files.list_data_files(f"{node.log_dir}/version-2", data_files.LOG_PREFIX)

@@ -43,7 +43,7 @@ class SnapshotVerifier:
         self._results: dict[tuple[str, str], data_files.SnapshotInfo | str] = {}
 
     def verify(self, path: str) -> data_files.SnapshotInfo:
-        """Return the facts of a finished snapshot. Raises Damaged, ExceedsJuteMaxBuffer, OSError."""
+        """Return the facts of a finished snapshot. Raises DamagedData, ExceedsJuteMaxBuffer, OSError."""
         key = path, _file_fingerprint(path)
         trusted = None if key in self._results else self._result_without_reading(path)
         self.last_result_was_trusted = trusted is not None

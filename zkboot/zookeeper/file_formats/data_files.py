@@ -122,7 +122,7 @@ def zxid_from_file_name(name: str, prefix: str) -> int:
 
 
 def read_and_check_log_header(file: BinaryIO, path: str) -> None:
-    """Read the header of a log. Raises Damaged if the file does not begin with such a header."""
+    """Read the header of a log. Raises DamagedData if the file does not begin with such a header."""
     header = file.read(LOG_HEADER_STRUCT.size)
     if len(header) < LOG_HEADER_STRUCT.size or header[:8] != LOG_MAGIC_AND_VERSION:
         raise DamagedData(f"{path}, offset 0: not the header of a transaction log")
@@ -187,7 +187,7 @@ def _is_record_intact(file: BinaryIO, length: int, checksum: int) -> bool:
 
 
 def _is_long_record_truncated(file: BinaryIO, length: int, checksum: int, location: str) -> bool:
-    """Whether a long record was only partly written. Raises Damaged.
+    """Whether a long record was only partly written. Raises DamagedData.
 
     The check runs before memory is allocated for the record. If the record is intact, the file's position stays.
     """
@@ -242,7 +242,7 @@ def _starts_with_shorter_valid_record(payload_chunks: Iterable[bytes], checksum:
 
 
 def require_only_zeros_to_end(file: BinaryIO, path: str) -> None:
-    """Check that the file contains only zeros from its position to its end. Raises Damaged at the first other byte.
+    """Check that the file contains only zeros from its position to its end. Raises DamagedData at the first other byte.
 
     The preallocated end of a log is usually a hole in the file. Holes are skipped, not read.
     """
@@ -279,7 +279,7 @@ def is_snapshot_finished(path: str) -> bool:
 def verify_snapshot_file(path: str, max_data_bytes: int = MAX_LENGTH_BYTES) -> SnapshotInfo:
     """Read a snapshot as a server loads it, from its first byte to its last seal, and return its facts.
 
-    `max_data_bytes` is the largest data of a znode that the server accepts. Raises Damaged (with file and offset),
+    `max_data_bytes` is the largest data of a znode that the server accepts. Raises DamagedData (with file and offset),
     ExceedsJuteMaxBuffer, OSError.
     """
     with open(path, "rb") as raw_file:
@@ -332,7 +332,7 @@ def compute_snapshot_checksum(raw_file: BinaryIO, path: str) -> int:
 
 @contextmanager
 def open_decompressed(raw_file: BinaryIO, path: str) -> Iterator[BinaryIO]:
-    """Yield a stream of a snapshot's uncompressed content. Raises Damaged if the compressed data is damaged."""
+    """Yield a stream of a snapshot's uncompressed content. Raises DamagedData if the compressed data is damaged."""
     if not path.endswith(".gz"):
         yield io.BufferedReader(snappy.SnappyReader(raw_file, path)) if path.endswith(".snappy") else raw_file
         return

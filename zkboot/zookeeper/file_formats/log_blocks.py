@@ -101,7 +101,7 @@ class LogBlock(NamedTuple):
             yield from self.slice_by_zxid(self.after_zxid + number - 1, self.after_zxid + number).iter_records()
 
     def iter_operations(self) -> Iterator[OperationTuple]:
-        """Yield the operations of the transactions: CREATE, DELETE, SET_DATA, CREATE_SESSION and CLOSE_SESSION. Raises Damaged.
+        """Yield the transactions' operations: CREATE, DELETE, SET_DATA, CREATE_SESSION and CLOSE_SESSION. Raises DamagedData.
 
         CLOSE_SESSION follows the deletions of the session's ephemeral znodes. Its size is -1 if the transaction does not name
         these znodes.

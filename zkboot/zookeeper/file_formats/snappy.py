@@ -20,7 +20,7 @@ LITERAL_TAG = 61 << 2  # this tag is followed by the literal's length minus one 
 
 
 class SnappyReader(io.RawIOBase):
-    """A stream of the uncompressed content of a Snappy file. Reading raises Damaged."""
+    """A stream of the uncompressed content of a Snappy file. Reading raises DamagedData."""
 
     def __init__(self, file: BinaryIO, path: str) -> None:
         if not file.read(HEADER_BYTES).startswith(MAGIC):

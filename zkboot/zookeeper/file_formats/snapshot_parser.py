@@ -51,7 +51,7 @@ class ParseSummary(NamedTuple):
 def verify_and_yield_paths(file: BinaryIO, name: str) -> Generator[list[bytes], None, ParseSummary]:
     """Read `file` from its beginning to its end, yield the paths of all znodes in batches, and return a summary.
 
-    Raises Damaged with the offset of the first error that would stop a server.
+    Raises DamagedData with the offset of the first error that would stop a server.
     """
     reader = ChunkedReader(file, name)
     if reader.read_bytes(HEADER_STRUCT.size)[: len(MAGIC_AND_VERSION)] != MAGIC_AND_VERSION:
@@ -140,7 +140,7 @@ def _parse_znode_tree(reader: "ChunkedReader", known_acl_ids: set[int]) -> Gener
 
 
 def _checked_parent_path(reader: "ChunkedReader", path: bytes, previous_path: bytes) -> bytes:
-    """Return the parent of `path`, which follows `previous_path`. Raises Damaged if that parent has not come before."""
+    """Return the parent of `path`, which follows `previous_path`. Raises DamagedData if that parent has not come before."""
     parent = path.rpartition(b"/")[0]
     if not (previous_path + b"/").startswith(parent + b"/"):
         raise reader.make_damage_error(
@@ -163,7 +163,7 @@ class ChunkedReader:
         self._last_large_length = (0, 0, 0)
 
     def refill_buffer(self) -> None:
-        """Discard the consumed bytes, and read more. Raises Damaged if the stream has ended."""
+        """Discard the consumed bytes, and read more. Raises DamagedData if the stream has ended."""
         unread = self.buffer[self.position :]
         chunk = self._file.read(max(CHUNK_BYTES, len(unread)))
         if not chunk:
@@ -199,11 +199,14 @@ class ChunkedReader:
         return int(INT.unpack(self.read_bytes(INT.size))[0])
 
     def read_length(self, item_bytes: int = 1) -> int:
-        """Read the length of a buffer, or a count of items of at least `item_bytes` each. Raises Damaged if it is impossible."""
+        """Read the length of a buffer, or a count of items of at least `item_bytes` each.
+
+        Raises DamagedData if it is impossible.
+        """
         return self._validate_length(self.read_int(), item_bytes)
 
     def _validate_length(self, length: int, item_bytes: int = 1) -> int:
-        """Return the length that was read last. Raises Damaged if no snapshot can have that length."""
+        """Return the length that was read last. Raises DamagedData if no snapshot can have that length."""
         end = self._discarded_bytes + self.position
         if not -1 <= length <= MAX_LENGTH_BYTES // item_bytes:
             raise self.make_damage_error(f"the length {length} is wrong", INT.size)

@@ -96,7 +96,7 @@ def decode_header(record: data_files.LogEntry) -> TransactionHeader:
 
 
 def decode_effect(record: data_files.LogEntry, log_path: str) -> TransactionEffect:
-    """Decode the changes and the digest of a transaction. Raises Damaged, which names the log and the offset."""
+    """Decode the changes and the digest of a transaction. Raises DamagedData, which names the log and the offset."""
     try:
         header = decode_header(record)
         reader = JuteReader(record.payload[TXN_HEADER_BYTES:])

@@ -57,7 +57,7 @@ class MissingAclTracker:
 
 
 def summarize_snapshot(path: str) -> TreeSummary:
-    """Verify a snapshot, and return the summary of its tree. Raises Damaged (with the offset), OSError."""
+    """Verify a snapshot, and return the summary of its tree. Raises DamagedData (with the offset), OSError."""
     snapshot = data_files.verify_snapshot_file(path)
     return TreeSummary(snapshot.znode_count, _snapshot_digest(snapshot))
 
@@ -80,7 +80,7 @@ def summarize_snapshot_and_logs(snapshot_path: str, log_paths: Iterable[str], ma
     them decides whether the path exists. A snapshot without a digest, as ZooKeeper 3.4 and 3.5 write it, does not tell where its
     fuzzy range ends. Then this rule holds for all transactions.
 
-    `max_record_bytes` is the longest payload that a server accepts. Raises Damaged (with file and offset), OSError.
+    `max_record_bytes` is the longest payload that a server accepts. Raises DamagedData (with file and offset), OSError.
     """
     snapshot = data_files.verify_snapshot_file(snapshot_path)
     fuzzy_end = snapshot.fuzzy_end_zxid if snapshot.digest else sys.maxsize

@@ -44,7 +44,7 @@ def read_log(path: str, max_record_bytes: int, resume_after: LogEntry | None = N
     `max_record_bytes` is the longest payload that a server accepts. An empty file has no records, as in ZooKeeper 3.9. If
     `resume_after` is given, which is a record that was read before, only the records behind it are yielded.
 
-    Raises Damaged, with file and offset, for a missing header, a wrong checksum, an impossible length, other bytes than zeros
+    Raises DamagedData, with file and offset, for a missing header, a wrong checksum, an impossible length, other bytes than zeros
     after the end, or if the record `resume_after` is no longer there. Raises TornLog. Raises ExceedsJuteMaxBuffer if an intact
     record is longer than `max_record_bytes`.
     """

@@ -143,7 +143,7 @@ class Subtree:
         self.relevant_byte_patterns = self._encoded_path, INT.pack(data_files.CLOSE_SESSION)
 
     def load_snapshot(self, file: BinaryIO, name: str) -> None:
-        """Read a snapshot's uncompressed content. Its checksums are not verified here. Raises Damaged with the offset."""
+        """Read a snapshot's uncompressed content. Its checksums are not verified here. Raises DamagedData with the offset."""
         root = self.path.rstrip("/").encode()
         for path, znode in read_snapshot_znodes(
             file, name, lambda path: path.startswith(root) and self._is_tracked(path.decode() or "/")
@@ -151,7 +151,7 @@ class Subtree:
             self._store_znode(path, znode)
 
     def apply_transaction(self, record: data_files.LogEntry, log_path: str) -> list[ZnodeChange]:
-        """Apply the next transaction. Returns its changes of the subtree's znodes. Raises Damaged.
+        """Apply the next transaction. Returns its changes of the subtree's znodes. Raises DamagedData.
 
         A transaction that the snapshot already contains changes nothing in the end.
         """
@@ -244,7 +244,7 @@ class Subtree:
 class SnapshotScanner:
     """A scanner of a snapshot's uncompressed content: it reads the sessions and the ACL lists, and then iterates over the znodes.
 
-    The data of a znode may be used only if `needs_data` accepts its path. Reading raises Damaged.
+    The data of a znode may be used only if `needs_data` accepts its path. Reading raises DamagedData.
     """
 
     def __init__(self, file: BinaryIO, name: str, needs_data: Callable[[bytes], bool] | None = None) -> None:
@@ -294,15 +294,16 @@ class SnapshotScanner:
         sealed_zxid_bytes = LAST_ZXID_STRUCT.size + SEAL_STRUCT.size
         reader.read_bytes(len(END_OF_TREE) + SEAL_STRUCT.size)
         trailer = reader.read_bytes(reader.count_remaining_bytes(DIGEST_STRUCT.size + SEAL_STRUCT.size + sealed_zxid_bytes))
+        # The digest may be switched off.
         has_zxid = len(trailer) in (
             sealed_zxid_bytes,
             DIGEST_STRUCT.size + SEAL_STRUCT.size + sealed_zxid_bytes,
-        )  # the digest may be switched off
+        )
         return int(LAST_ZXID_STRUCT.unpack_from(trailer, len(trailer) - sealed_zxid_bytes)[0]) if has_zxid else None
 
 
 def find_highest_zxid_in_snapshot(file: BinaryIO, name: str) -> int:
-    """Return the highest zxid that occurs in a snapshot's uncompressed content. Raises Damaged."""
+    """Return the highest zxid that occurs in a snapshot's uncompressed content. Raises DamagedData."""
     scanner = SnapshotScanner(file, name)
     highest = 0
     for _, _, data, data_end in scanner:
@@ -314,7 +315,7 @@ def find_highest_zxid_in_snapshot(file: BinaryIO, name: str) -> int:
 def read_snapshot_znodes(file: BinaryIO, name: str, is_wanted: Callable[[bytes], bool]) -> Iterator[tuple[str, Znode]]:
     """Yield the wanted znodes of a snapshot's uncompressed content, each after its parent.
 
-    The checksums are not verified here. Raises Damaged with the offset.
+    The checksums are not verified here. Raises DamagedData with the offset.
     """
     scanner = SnapshotScanner(file, name, is_wanted)
     for path, size, data, data_end in scanner:

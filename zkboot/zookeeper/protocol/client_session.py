@@ -81,7 +81,7 @@ class Session:
         return self._await_identity(self.client.get_async(IDENTITY_ZNODE))
 
     def reconfigure(self, change: Reconfiguration) -> None:
-        """Request the reconfiguration, once. Raises Stale if it was refused, and UnknownFact if the outcome is not known."""
+        """Request the reconfiguration, once. Raises StaleState if it was refused, and UnknownFact if the outcome is not known."""
         refusals = {
             exceptions.BadVersionError: "the configuration has changed meanwhile",
             exceptions.NewConfigNoQuorumError: "too few of the new voters are in sync with the leader (observers do not count)",
@@ -110,8 +110,8 @@ class Session:
     def write_identity_znode(self, identity: ClusterIdentity, former_identity: ClusterIdentity | None) -> None:
         """Write the identity znode, which proves the quorum.
 
-        Raises UnknownFact and Stale. Raises ZkbootError if the znode names neither the cluster of `identity` nor the cluster of
-        `former_identity`.
+        Raises UnknownFact and StaleState. Raises ZkbootError if the znode names neither the cluster of `identity` nor the cluster
+        of `former_identity`.
         """
         body = versioned_json.dump(identity._asdict(), IDENTITY_SCHEMA).encode()
         world_readable = [make_acl("world", "anyone", read=True)]  # the super user may write without an entry
@@ -138,7 +138,7 @@ class Session:
     def confirm_quorum_and_identity(self, identity: ClusterIdentity) -> None:
         """Prove the quorum with a write to a znode that does not exist, then check that the ensemble still has this identity.
 
-        The server refuses the write, but the refusal is a transaction too. Raises UnknownFact, Stale.
+        The server refuses the write, but the refusal is a transaction too. Raises UnknownFact, StaleState.
         """
         with suppress(exceptions.NoNodeError):
             self.await_result(self.client.set_async(NONEXISTENT_ZNODE, b""))

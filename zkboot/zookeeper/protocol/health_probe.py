@@ -48,9 +48,8 @@ def probe_member(settings: Settings, address: str) -> ProbeResult | None:
     if first_probe is None or first_probe.seconds is None or not first_probe.mismatches or first_probe.mode is Mode.LEADER:
         return first_probe
     second_probe = _probe_once(settings, address)
-    if (
-        second_probe is None or second_probe.seconds is None or second_probe.mismatches == first_probe.mismatches
-    ):  # a server never forgets a mismatch
+    # A server never forgets a mismatch.
+    if second_probe is None or second_probe.seconds is None or second_probe.mismatches == first_probe.mismatches:
         return second_probe
     return second_probe._replace(differs=_has_diverged_from_leader(settings, address))
 
@@ -123,9 +122,8 @@ def _probe_once(settings: Settings, address: str) -> ProbeResult | None:
             None,
         )
 
-    answered, flushed = (
-        read_counter(f"zk_cnt_{name}", f"zk_{name}_count") for name in PROGRESS_METRICS
-    )  # the second is Prometheus's name
+    # The second is Prometheus's name.
+    answered, flushed = (read_counter(f"zk_cnt_{name}", f"zk_{name}_count") for name in PROGRESS_METRICS)
     election_port_closed = peer.mode is not Mode.OBSERVER and _is_local_election_port_closed(settings, address)
     namespace_count = (read_counter(four_letter_words.DROPPED_LINES_METRIC) or 0) // four_letter_words.LINES_PER_NAMESPACE
     mismatches = read_counter(four_letter_words.DIGEST_MISMATCHES_METRIC)

@@ -97,7 +97,7 @@ def test_wrong_folders_get_the_right_ones_named(data: Path, tmp_path: Path) -> N
     (tmp_path / "logs").mkdir()
     for path, log_dir, said in (
         (tmp_path, None, f"holds no snapshot and no transaction log of ZooKeeper: name a server's dataDir, such as {data}$"),
-        (tmp_path / "logs", None, "name a server's dataDir, or an archive of it$"),
+        (tmp_path / "logs", None, "name a server's dataDir, or a tarball of it$"),
         (data, tmp_path / "logs", f"{tmp_path}/logs holds no transaction log, .*: name the server's dataLogDir"),
         (data, data / "myid", "--data-log-dir .*/myid is not a folder"),
     ):

@@ -96,7 +96,7 @@ def test_what_is_given_up_is_said_in_zxids() -> None:
     assert told["i-3"] == "continuing from the data of i-3, up to transaction 0x300000042: no living member has newer data"
     assert told["i-1"] == (
         "continuing from the data of i-1, up to transaction 0x300000040: newer data of i-3 (0x300000042) leaves the ensemble; "
-        "it stays in their archives for at least a week"
+        "it stays in their quarantine for at least a week"
     )
     turn = CYCLE_RESULT._replace(observation=ALONE._replace(reports=reports))
     without_view = forced_recovery.describe_data_loss(None, turn, Intent("reseed", "i-1", "", 0.0))  # type: ignore[arg-type]

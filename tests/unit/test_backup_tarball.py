@@ -256,13 +256,13 @@ def test_the_piece_is_named(whole: tuple[Manifest, bytes], monkeypatch: pytest.M
 @pytest.mark.parametrize("cut", [0, 1, 10, -1])
 def test_a_truncated_archive(whole: tuple[Manifest, bytes], cut: int) -> None:
     manifest, body = whole
-    with pytest.raises(DamagedData, match=rf"offset {len(body[:cut])}: the archive (ends|is shorter)"):
+    with pytest.raises(DamagedData, match=rf"offset {len(body[:cut])}: the tarball (ends|is shorter)"):
         check(manifest, body[:cut])
 
 
 def test_a_longer_archive(whole: tuple[Manifest, bytes]) -> None:
     manifest, body = whole
-    with pytest.raises(DamagedData, match=rf"offset {len(body)}: the archive is shorter or longer"):
+    with pytest.raises(DamagedData, match=rf"offset {len(body)}: the tarball is shorter or longer"):
         check(manifest, body + b"x")
 
 
@@ -393,9 +393,9 @@ def test_whatever_somebody_puts_there_is_whole_or_damaged(whole: tuple[Manifest,
 def test_a_manifest_that_cannot_be_read_is_named(whole: tuple[Manifest, bytes]) -> None:
     key = f"backups/a/{NAME}.manifest.json"
     good = manifests.serialize_manifest(whole[0])
-    with pytest.raises(DamagedData, match=f"{key}: not JSON"):
+    with pytest.raises(DamagedData, match=f"{key}: .* must be JSON"):
         manifests.parse_manifest(good[:-5], key)
-    with pytest.raises(DamagedData, match=f"{key}: not JSON"):
+    with pytest.raises(DamagedData, match=f"{key}: .* must be JSON"):
         manifests.parse_manifest(b"[" * 100_000, key)
     with pytest.raises(NewerSchema, match="has schema 2, newer"):
         manifests.parse_manifest(good.replace(b'"schema": 1', b'"schema": 2'), key)

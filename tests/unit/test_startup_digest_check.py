@@ -1,4 +1,7 @@
-"""Which digest mismatches in the trail of a load count. `tests/servers/test_zk_own_load.py` has real servers write the trail."""
+"""Which digest mismatches in the trail of a load count.
+
+`tests/servers/test_startup_digest_check.py` has real servers write the trail.
+"""
 
 import struct
 import zlib

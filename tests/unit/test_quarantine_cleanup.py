@@ -18,12 +18,13 @@ REACHED = 7, 0x700000010
         (THIRD, REACHED, HOUR / 2, False),  # the backup is older than the archive, so only the next backup counts
         (THIRD, (7, 0x700000011), 2 * HOUR, False),
         (THIRD, (8, 0x700000010), 2 * HOUR, False),
+        # No backup holds the data that was lost with that generation.
         (
             SECOND,
             (1, 0x100000001),
             OLD_GENERATION_RETENTION_SECONDS - HOUR,
             False,
-        ),  # no backup holds the data that was lost with that generation
+        ),
         (SECOND, (9, 0x900000001), OLD_GENERATION_RETENTION_SECONDS + HOUR, True),
         (ClusterIdentity("c0ffee", 4), (1, 1), 2 * OLD_GENERATION_RETENTION_SECONDS, False),
         (ClusterIdentity("beef", 1), (1, 1), 2 * OLD_GENERATION_RETENTION_SECONDS, False),
