@@ -103,7 +103,8 @@ def test_help_teaches_with_an_example_and_the_exit_codes(name: str, capsys: pyte
     assert ended.value.code == 0
     told = capsys.readouterr().out
     assert f"example:\n  zkboot {name}" in told and "4  halted" in told
-    assert parser.parse_command_line(shlex.split(parser.COMMANDS[name].example)[1:]).command == name
+    for example in parser.COMMANDS[name].example.splitlines():
+        assert parser.parse_command_line(shlex.split(example, comments=True)[1:]).command == name
 
 
 def test_help_groups_the_commands_and_imports_nothing_slow() -> None:

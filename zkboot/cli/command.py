@@ -55,6 +55,7 @@ class Command(NamedTuple):
     group: HelpGroup
     summary: str  # one sentence
     details: str  # paragraphs, one on each line
+    # Command lines, one on each line.
     example: str
     options: tuple[OptionAdder, ...]
     run: CommandFunction

@@ -211,7 +211,7 @@ def _build_parser() -> argparse.ArgumentParser:
     wrap = textwrap.TextWrapper(max(get_terminal_size().columns - 2, 40), break_on_hyphens=False).fill
     for name, definition in COMMANDS.items():
         description = "\n\n".join(map(wrap, [definition.summary, *definition.details.splitlines()]))
-        epilog = f"example:\n  {definition.example}\n\n{EXIT_CODES_HELP}"
+        epilog = f"example:\n{textwrap.indent(definition.example, '  ')}\n\n{EXIT_CODES_HELP}"
         _add_command_options(commands.add_parser(name, description=description, epilog=epilog), definition)
     return parser
 
