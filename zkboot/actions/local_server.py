@@ -54,6 +54,7 @@ def prepare_tls(context: ActionContext, record: ClusterRecord | None) -> str:
 
 
 def write_server_config(context: ActionContext, super_password: str | None) -> None:
+    """Write the stopped server's configuration, and also prepare its snapshots for the start, which may rewrite them."""
     # A new member has no tree yet, and may never be started again.
     znode_count = context.view.quorum.znodes if context.view.quorum else 0
     with step("configure"):
@@ -63,7 +64,7 @@ def write_server_config(context: ActionContext, super_password: str | None) -> N
 
 
 def configure_and_start_server(context: ActionContext, super_password: str | None) -> None:
-    """Write the server's configuration and start it."""
+    """Write the server's configuration, prepare its snapshots, and start it."""
     write_server_config(context, super_password)
     with step("start"):
         context.world.server.start()

@@ -66,6 +66,7 @@ def start_server_again(world: World, settings: Settings, log: LogCallback) -> No
         log("a reconfiguration has begun during the backup: the next run of zkboot recover starts the server")
         return
     with step("start server"):
+        world.disk.prepare_snapshots_for_start()
         world.server.start()
     log("the server is started again")
 

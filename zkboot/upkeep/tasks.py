@@ -39,7 +39,7 @@ def run_scheduled_backup(
     log: LogCallback,
     local_lock: Callable[[], AbstractContextManager[None]] = nullcontext,
 ) -> None:
-    """Do the scheduled work on backups. The backup timer calls this on every node. Raises the errors of `back_up_if_due`.
+    """Do the scheduled work on backups. The timer of every node calls this. Raises the errors of `back_up_and_prune_if_due`.
 
     The primary bucket never waits for the copy bucket. The work in the primary bucket comes first, and only that work holds
     `local_lock` against other commands on this node. The timer cannot start a second run before this run has ended, so the work
@@ -56,7 +56,7 @@ def run_scheduled_backup(
 
     def back_up(copy_stream_gap: str = "") -> BackupOutcome:
         with local_lock():
-            return back_up_if_due(world, buckets.primary, settings, log, copy_stream_gap)
+            return back_up_and_prune_if_due(world, buckets.primary, settings, log, copy_stream_gap)
 
     def maintain_copy_bucket(outcome: BackupOutcome) -> str:
         if buckets.copy is None:
@@ -80,7 +80,7 @@ def run_scheduled_backup(
             maintain_copy_bucket(second_outcome)
 
 
-def back_up_if_due(
+def back_up_and_prune_if_due(
     world: World, primary: BackupRepository, settings: Settings, log: LogCallback, copy_stream_gap: str = ""
 ) -> BackupOutcome:
     """Do the scheduled work in the primary bucket. `copy_stream_gap` describes a gap in the copy bucket's stream.

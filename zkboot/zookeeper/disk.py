@@ -296,6 +296,7 @@ class NodeDisk:
     # --- the start
 
     def write_server_config(self, super_digest: str | None, set_pending_aside: bool, znode_count: int = 0) -> None:
+        """Write zoo.cfg, and also rewrite or rename snapshots, by `prepare_snapshots_for_start`. The server must be stopped."""
         with files.os_errors_as_unknown_fact():
             self._require_data_folders()
             self._quarantine.finish_pending_moves()

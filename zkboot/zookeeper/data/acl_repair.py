@@ -15,7 +15,7 @@ then counted, no number is given out twice, and the replay gives each of these z
 the znode is left with `LOST_ACL_PLACEHOLDER`.
 
 A learner that gets the tree from its leader over the network has the same fault, and zkboot cannot prevent the fault there: the
-learner applies the transactions of that time in memory, and only then writes its first file.
+learner applies the transactions of that time in memory, and only then writes its first file. `lost_acls` finds that loss.
 """
 
 import os
@@ -77,7 +77,7 @@ def find_snapshots_with_unrecoverable_acls(
     for snapshot in _loadable_snapshots_newest_first(snapshot_folder, verifier, skipped_zxids):
         missing = tree_summary.MissingAclTracker(snapshot)
         with suppress(DamagedData, FileNotFoundError):  # the code that replays the logs reports their damage
-            for record, log_path in _read_records_after(snapshot.zxid, log_folder, max_record_bytes):
+            for record, log_path in read_records_after(snapshot.zxid, log_folder, max_record_bytes):
                 if not missing.paths or record.zxid > last_zxid_to_search:
                     break
                 missing.apply_transaction(record, log_path)
@@ -102,7 +102,7 @@ def _missing_acls_error(snapshot: data_files.SnapshotInfo, paths: Collection[str
     return tree_summary.UnusableSnapshot(f"snapshot.{snapshot.zxid:x} lacks the ACLs of {len(paths)} znodes", snapshot.zxid)
 
 
-def _read_records_after(zxid: int, log_folder: str, max_record_bytes: int) -> Iterator[tuple[data_files.LogEntry, str]]:
+def read_records_after(zxid: int, log_folder: str, max_record_bytes: int) -> Iterator[tuple[data_files.LogEntry, str]]:
     """Yield the records that a server replays after the snapshot with this zxid, each with the path of its log."""
     log_files = data_files.list_data_files(log_folder, data_files.LOG_PREFIX)
     first_log_zxid = max((log_file.zxid for log_file in log_files if log_file.zxid <= zxid), default=0)
@@ -158,7 +158,7 @@ def _reconstruct_missing_acl_lists(
     acl_lists = dict.fromkeys(acl_id_by_path.values(), LOST_ACL_PLACEHOLDER)
     missing = tree_summary.MissingAclTracker(snapshot)
     with suppress(DamagedData):  # a server may understand a transaction that zkboot does not
-        for record, log_path in _read_records_after(snapshot.zxid, log_folder, max_record_bytes):
+        for record, log_path in read_records_after(snapshot.zxid, log_folder, max_record_bytes):
             for change in missing.apply_transaction(record, log_path):
                 if change.is_create and czxid_by_path.get(change.path) == record.zxid:
                     acl_lists[acl_id_by_path[change.path]] = change.acls
@@ -223,7 +223,7 @@ def compute_expected_acls(snapshot: data_files.DataFile, log_folder: str, last_z
     """
     expected = {path: acls for path, acls in _read_snapshot_acls(snapshot.path) if acls != znode_tree.OPEN_ACL}
     interned_lists: dict[AclList, AclList] = {}  # millions of znodes may have the same few lists
-    for record, log_path in _read_records_after(snapshot.zxid, log_folder, data_files.MAX_LENGTH_BYTES):
+    for record, log_path in read_records_after(snapshot.zxid, log_folder, data_files.MAX_LENGTH_BYTES):
         if record.zxid > last_zxid or not record.changes_tree or decode_header(record).kind in SET_DATA_TYPES:
             continue
         for change in decode_effect(record, log_path).changes:
@@ -244,6 +244,31 @@ def verify_loaded_acls(snapshot_path: str, expected: Mapping[bytes, AclList | No
         elif acls == LOST_ACL_PLACEHOLDER:
             problems.lost_paths.append(path.decode(errors="replace") or "/")
     return problems
+
+
+def find_paths_with_placeholder(snapshot_path: str) -> list[str]:
+    """Return the znodes of a snapshot that have `LOST_ACL_PLACEHOLDER`. The root's path is empty. Raises DamagedData, OSError."""
+    if LOST_ACL_PLACEHOLDER not in _read_acl_table(snapshot_path).acls_by_id.values():
+        return []
+    return [path.decode(errors="replace") for path, acls in _read_snapshot_acls(snapshot_path) if acls == LOST_ACL_PLACEHOLDER]
+
+
+def list_logged_acls(path: str, czxid: int, log_folder: str) -> list[AclList]:
+    """Return the ACLs that a znode has had since its creation, so that `aversion` is the index. Raises DamagedData, OSError."""
+    history: list[AclList] = []
+    for record, log_path in read_records_after(czxid - 1, log_folder, data_files.MAX_LENGTH_BYTES):
+        for change in decode_effect(record, log_path).changes:
+            if change.path == path and change.is_create and record.zxid == czxid:
+                history = [change.acls]
+            elif change.path == path and change.kind == SET_ACL and history:
+                history.append(change.acls)
+    return history
+
+
+def _read_acl_table(snapshot_path: str) -> znode_tree.SnapshotScanner:
+    """Return a scanner that has read a snapshot up to its first znode, and cannot read further."""
+    with open(snapshot_path, "rb") as raw_file, data_files.open_decompressed(raw_file, snapshot_path) as file:
+        return znode_tree.SnapshotScanner(file, snapshot_path)
 
 
 def _read_snapshot_acls(snapshot_path: str) -> Iterator[tuple[bytes, AclList | None]]:

@@ -44,7 +44,7 @@ class SnapshotVerifier:
 
     def verify(self, path: str) -> data_files.SnapshotInfo:
         """Return the facts of a finished snapshot. Raises DamagedData, ExceedsJuteMaxBuffer, OSError."""
-        key = path, _file_fingerprint(path)
+        key = path, file_fingerprint(path)
         trusted = None if key in self._results else self._result_without_reading(path)
         self.last_result_was_trusted = trusted is not None
         if trusted:
@@ -61,21 +61,20 @@ class SnapshotVerifier:
 
         The quick check calls this method while the node is healthy, so that a cycle during a failure finds a cached result.
         """
-        snapshots = reversed(data_files.list_data_files(f"{data_dir}/version-2", data_files.SNAPSHOT_PREFIX))
-        newest = next((path for _, path in snapshots if data_files.is_snapshot_finished(path)), None)
+        newest = find_newest_finished_snapshot(data_dir)
         if newest is None or os.stat(newest).st_size < LARGE_SNAPSHOT_BYTES:
             return
-        cached = self._read_cache().get(_file_fingerprint(newest))
+        cached = self._read_cache().get(file_fingerprint(newest))
         if cached is None or not 0 <= time.monotonic() - cached.verified_at < RECHECK_INTERVAL_SECONDS:
             with suppress(data_files.ExceedsJuteMaxBuffer):  # the next full check reports this error, as it reports damage
-                self._verify_and_cache(newest, _file_fingerprint(newest))
+                self._verify_and_cache(newest, file_fingerprint(newest))
 
     def cache_result(self, path: str, snapshot: data_files.SnapshotInfo) -> None:
         """Cache the result of a verification that the caller has made of the bytes that it wrote to this file."""
-        self._write_cache_entry(path, _file_fingerprint(path), snapshot)
+        self._write_cache_entry(path, file_fingerprint(path), snapshot)
 
     def _result_without_reading(self, path: str) -> data_files.SnapshotInfo | None:
-        cached = self._find_usable_cache_entry(_file_fingerprint(path))
+        cached = self._find_usable_cache_entry(file_fingerprint(path))
         return (
             cached.snapshot
             if cached and 0 <= time.monotonic() - cached.verified_at < MAX_TRUSTED_AGE_SECONDS and self._is_server_running()
@@ -138,7 +137,13 @@ class SealOnlyVerifier(SnapshotVerifier):
         return data_files.SnapshotInfo(zxid, zxid, size) if size >= LARGE_SNAPSHOT_BYTES else None
 
 
-def _file_fingerprint(path: str) -> str:
+def find_newest_finished_snapshot(data_dir: str) -> str | None:
+    """Return the path of the newest snapshot that has its seal. Raises OSError."""
+    snapshots = reversed(data_files.list_data_files(f"{data_dir}/version-2", data_files.SNAPSHOT_PREFIX))
+    return next((path for _, path in snapshots if data_files.is_snapshot_finished(path)), None)
+
+
+def file_fingerprint(path: str) -> str:
     """Return a text that changes with every write to the file, but not when the file's folder is moved."""
     status = os.stat(path)
     return f"{os.path.basename(path)} {status.st_dev} {status.st_ino} {status.st_size} {status.st_mtime_ns} {status.st_ctime_ns}"
