@@ -255,7 +255,7 @@ variable "settings" {
 # How the group launches, terminates and replaces instances
 
 variable "launch_timeout" {
-  description = "How many seconds a new instance may take to begin serving. After this time, Auto Scaling terminates and replaces it. The limit also applies to the machines that you attach with `adopting`."
+  description = "How many seconds a new instance may take to begin serving. After this time, Auto Scaling terminates and replaces it."
   type        = number
   default     = 3600
   nullable    = false

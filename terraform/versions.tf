@@ -5,8 +5,8 @@ terraform {
   required_providers {
     aws = {
       source = "hashicorp/aws"
-      # 6.17 is the first version that accepts a throughput of 2000 MiB/s in a launch template.
-      version = "~> 6.17"
+      # S3 blocks SSE-C in each new bucket, and some older providers try to undo that at each apply.
+      version = "~> 6.40"
     }
   }
 }

@@ -120,7 +120,7 @@ def test_the_module_has_no_provider_block_and_downloads_no_module() -> None:
 def test_there_is_one_provider(folder: Path) -> None:
     settings = [block for path in folder.glob("*.tf") for block in read_hcl(path).get("terraform", ())]
     providers = [provider for block in settings for provider in block["required_providers"]]
-    assert providers == [{"aws": {"source": "hashicorp/aws", "version": "~> 6.17" if folder == MODULE_DIR else "~> 6.40"}}]
+    assert providers == [{"aws": {"source": "hashicorp/aws", "version": "~> 6.40"}}]
 
 
 def test_no_arn_names_its_partition() -> None:
