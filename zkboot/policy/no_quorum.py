@@ -166,7 +166,7 @@ def why_server_must_stop(view: ClusterView) -> str:
 
 
 def wait_for_unknown_recovery_fact(view: ClusterView) -> Decision:
-    reason = f"waiting: no quorum seen, and it is unknown {describe_unknown_recovery_fact(view)}"
+    reason = f"waiting: it is unknown {describe_unknown_recovery_fact(view)}"
     replaced = describe_replaced_generation(view)
     if replaced and not view.observation.server.running:
         reason += f"; the server stays stopped until the cluster record can be read: its disk is{replaced}"

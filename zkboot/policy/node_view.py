@@ -11,6 +11,7 @@ from zkboot.model import (
     ClusterRecord,
     Configuration,
     DiskState,
+    GenerationState,
     Group,
     Instance,
     Mode,
@@ -178,7 +179,24 @@ class NodeView:
         started = disk.fenced or (
             self.disk_is_of_current_generation and self.is_seed and self.record is not None and self.record.started
         )
-        return disk.state is DiskState.EMPTY and disk.marked and disk.seeded and started
+        return disk.seeded and started and ((disk.state is DiskState.EMPTY and disk.marked) or self.is_writing_first_snapshot)
+
+    @cached_property
+    def is_writing_first_snapshot(self) -> bool:
+        """Whether the server of a new cluster is starting, and has no complete snapshot yet.
+
+        ZooKeeper deletes its `initialize` marker before it writes that snapshot, so the disk looks lost for a moment.
+        """
+        disk = self.observation.disk
+        server = self.observation.server
+        return (
+            self.record is not None
+            and self.record.state is GenerationState.CREATING
+            and self.disk_is_of_current_generation
+            and (disk.state is DiskState.EMPTY or (disk.state is DiskState.DAMAGED and not disk.logged))
+            and server.running
+            and server.age <= self.observation.limits.start
+        )
 
     @cached_property
     def accepted_epoch_is_ahead_of_leader(self) -> bool:

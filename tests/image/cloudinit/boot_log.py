@@ -16,9 +16,7 @@ FIRST_LINE_PATTERN = rf"zkboot {re.escape(__version__)} sets up this instance fo
 LAST_LINE_PATTERN = re.compile(r"; recovery every|`zkboot config` names each problem")
 ERROR_LINE_PATTERN = re.compile(r"(?P<at>)zkboot: (?P<sentence>.*)(?P<again>)")
 # `bootstrap` is another process after `wait`, and may have to repeat these sentences.
-REPEATABLE_LINE_PATTERN = re.compile(
-    r"waiting: (\d+ of \d+ instances registered|no quorum seen, and it is unknown|an ensemble serves, but it is)"
-)
+REPEATABLE_LINE_PATTERN = re.compile(r"waiting: (\d+ of \d+ instances registered|it is unknown|an ensemble serves, but it is)")
 
 
 class LoggedLine(NamedTuple):

@@ -7,16 +7,14 @@ from tests.lab.group import Group
 from tests.lab.machines import Machine
 
 REGISTERED = r"waiting: [12] of 3 instances registered: .*; missing: (i-\w+ \([\w. ]+, Pending(:Wait)?\)|\d not launched yet).*"
-REPORTS_BEING_WRITTEN = (
-    r"waiting: no quorum seen, and it is unknown what the members report \(the reports of .* are just being written\)"
-)
+REPORTS_BEING_WRITTEN = r"waiting: it is unknown what the members report \(the reports of .* are just being written\)"
 # If another node was faster or this machine is slow, the next turn looks again.
 LOST_RACE_LINES = (
     REPORTS_BEING_WRITTEN,
     r"another node wrote control/zk/record\.json first, now at revision \d+; checking again",
     r"waiting: other nodes have written control/zk/record\.json, now at revision \d+: .*; checking again",
     r"waiting: the seed has (no claim in the record|not created the parameter .*) yet",
-    r"waiting: no quorum seen, and it is unknown whether an ensemble serves \(the leader at .* could not be read: .*\)",
+    r"waiting: it is unknown whether an ensemble serves \(the leader at .* could not be read: .*\)",
     r"(waiting: )?reconfiguration of version 0x\w+ refused: .*",
     r"(waiting: )?[\d.]+(:2181)? (gave no session|did not answer in time|closed the connection|accepted the reconfiguration).*",
     r"(waiting: )?[\d.]+:2181: (Connection refused|no connection)",
@@ -47,10 +45,6 @@ def assert_creation_logs(zk: Group) -> None:
         required_line(r"this node is the seed of generation 1 \(creating\): building its disk, then starting its server"),
         any_of(
             rf"waiting for an election: the only voter, server 1 {me}, does not lead yet",
-            # A starting server deletes `initialize` before it writes its first snapshot. A cycle that reads the disk between
-            # the two steps stops the server, finds the snapshot, and starts the server again.
-            r"the disk is no longer empty: checking again before it is reported",
-            r"no quorum seen; started server 1 with its own data, up to 0x0",
             r"nobody leads yet: this node reports that its disk holds data",
             *LOST_RACE_LINES,
             r"waiting: server 1 runs but does not serve yet",

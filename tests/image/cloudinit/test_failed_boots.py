@@ -54,7 +54,7 @@ BOOTS = {
     "nobucket": Boot(
         {"aws": {"bucket": "no-such-bucket"}},
         in_vain(
-            r"no quorum seen, and it is unknown what the record says "
+            r"it is unknown what the record says "
             r"\(s3:GetObject on s3://no-such-bucket/control/\S+/record\.json: AccessDenied: .*; "
             r"the instance role needs the permission s3:GetObject, and s3:ListBucket for the bucket: .*\)",
             result="",
