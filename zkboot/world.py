@@ -91,8 +91,8 @@ class AutoScalingApi(Protocol):
     def set_instance_unhealthy(self) -> None:
         """Ask Auto Scaling to replace this instance. Raises AccessDenied if the role lacks the permission."""
 
-    def send_hook_heartbeat(self, hook: str) -> None:
-        """Extend the timeout of the lifecycle hook."""
+    def send_hook_heartbeat(self, hook: str, instance_id: str = "") -> None:
+        """Extend the timeout of the lifecycle hook, by default for this instance."""
 
     def get_hook_wait_period(self, hook: str) -> HookWaitPeriod | None:
         """Return the period for which the lifecycle hook holds this instance, or None if the hook does not hold it."""

@@ -18,7 +18,8 @@ The rules come from the EC2 Auto Scaling User Guide, if the guide states them:
   dies in Pending:Wait counts as capacity until its hook ends. The grace period is taken to be over. A data volume is not checked.
 - If an instance in service is stopped or terminated, fails EC2's status checks, or was set unhealthy, Auto Scaling terminates
   and replaces it. The termination hook also waits for an instance that is already terminated, in vain.
-- Instances that fail the status checks are replaced one at a time: the next one only when the successor is in service.
+- Instances that fail the status checks are all called unhealthy, but are replaced one at a time: the next one only when the
+  successor is in service.
 - Scale-in: Auto Scaling chooses the zone with the most instances, and in this zone an instance by the group's termination
   policies. With one launch template, AWS's default policy picks the oldest instance closest to its billing hour. Protected
   instances are never picked.
@@ -183,10 +184,7 @@ class AutoScaling:
         return self.activities[0]
 
     def attach(self, group: FakeAutoScalingGroup, instance_ids: Collection[str], attach: Callable[[], None]) -> None:
-        """Handle AttachInstances, which `attach` carries out. The group's launch hook waits for these instances, too.
-
-        AWS does not document whether it does. For zkboot the hook is the harder case.
-        """
+        """Handle AttachInstances, which `attach` carries out. No hook applies to these instances ("Lifecycle hooks")."""
         with self.lock:
             for instance_id in instance_ids:
                 group.ec2_backend.get_instance(instance_id).autoscaling_group = group
@@ -194,7 +192,6 @@ class AutoScaling:
             for state in group.instance_states:
                 if state.instance.id in instance_ids:
                     self._versions[state.instance.id] = 0  # from no version of the launch template
-                    self._open_hooks(state, LAUNCHING, "Pending:Wait")
                     self.tell(f"{state.instance.id} is attached to {group.name}")
         self.wake_controller()
 
@@ -317,9 +314,10 @@ class AutoScaling:
             return
         group = state.auto_scaling_group
         complete = [sibling.lifecycle_state for sibling in group.instance_states].count("InService") >= group.desired_capacity
-        if state.instance.state in FAILED_STATES or (state.instance.id in self._impaired and complete):
+        if state.instance.state in FAILED_STATES or state.instance.id in self._impaired:
             state.health_status = "Unhealthy"
-            self._end(state, FAILED_HEALTH_CHECK)
+            if state.instance.state in FAILED_STATES or complete:
+                self._end(state, FAILED_HEALTH_CHECK)
         elif state.health_status == "Unhealthy":
             self._end(state, "an instance was taken out of service in response to a user health-check.")
 

@@ -42,6 +42,7 @@ INVALID_VALUES: Mapping[str, tuple[Any, str]] = {
     "ensemble.id_offset": (300, "must be from 0 to 254, not 300 (server ids start above"),
     "ensemble.auto_restore": (-1, "must be at least 0, not -1 (the maximum age of a backup"),
     "ensemble.skip_sequence_numbers": ("off", 'must be true or false, not "off"'),
+    "ensemble.require_lossless": ("on", 'must be true or false, not "on"'),
     "ensemble.replace_after": (-1, "must be at least 0, not -1 (how long zkboot tries"),
     "zookeeper.tick_time": ("2000", 'must be a whole number, not "2000"'),
     "zookeeper.init_limit": (-1, "must be from 0 to 100000, not -1 (initLimit"),

@@ -23,7 +23,16 @@ from zkboot.actions.state_writes import (
     write_own_report_as_step,
 )
 from zkboot.backup.restore_source import parse_restore_source
-from zkboot.errors import AccessDenied, DamagedData, Halted, IncompatibleSettings, NotEnoughDiskSpace, UnknownFact, ZkbootError
+from zkboot.errors import (
+    AccessDenied,
+    DamagedData,
+    Halted,
+    IncompatibleSettings,
+    NotEnoughDiskSpace,
+    StaleState,
+    UnknownFact,
+    ZkbootError,
+)
 from zkboot.model import (
     BackupSummary,
     ClusterIdentity,
@@ -207,6 +216,7 @@ def build_and_start_seed(context: ActionContext) -> str | None:
         with step("bring back"):
             context.world.disk.move_back_from_quarantine(quarantine_name)
     require_record_unchanged(context)
+    require_data_as_proved(context, record)
     with step("build"):
         if record.state is GenerationState.CREATING:
             context.world.disk.build_empty_seed(identity, server_id, seed_configuration, record.zk_epoch)
@@ -220,6 +230,21 @@ def build_and_start_seed(context: ActionContext) -> str | None:
     mark_commit_point_on_disk(context)
     configure_and_start_server(context, super_password)
     return None
+
+
+def require_data_as_proved(context: ActionContext, record: ClusterRecord) -> None:
+    """Raise Halted if `ensemble.require_lossless` is set, and the disk has less data than the proof of this recovery assumed."""
+    if not context.observation.limits.require_lossless or record.origin is None or not record.origin.whole:
+        return
+    disk = context.world.disk.inspect()
+    if disk.data is None:
+        raise StaleState(f"the seed's disk is {disk.state} now: checking again")
+    if seed_may_lack_writes(record, disk.data.zxid):
+        raise Halted(
+            f"halted: the seed's data ends at {disk.data.zxid:#x} instead of {record.origin.zxid:#x}, and "
+            "ensemble.require_lossless forbids a recovery that may lose writes. An operator must choose: "
+            "`zkboot reseed` continues from a member's data; `zkboot restore` continues from the bucket"
+        )
 
 
 def write_lineage(context: ActionContext, identity: ClusterIdentity, record: ClusterRecord) -> None:

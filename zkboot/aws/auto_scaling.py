@@ -125,9 +125,10 @@ class AutoScalingGroupClient:
                 self._autoscaling_client.complete_lifecycle_action, hook, instance_id, LifecycleActionResult=result
             )
 
-    def send_hook_heartbeat(self, hook: str) -> None:
-        with translate_aws_errors("autoscaling:RecordLifecycleActionHeartbeat", f"the hook {hook} of {self._own_group_name}"):
-            self._call_hook_api(self._autoscaling_client.record_lifecycle_action_heartbeat, hook)
+    def send_hook_heartbeat(self, hook: str, instance_id: str = "") -> None:
+        group_name = self._get_group_name_of_instance(instance_id)
+        with translate_aws_errors("autoscaling:RecordLifecycleActionHeartbeat", f"the hook {hook} of {group_name}"):
+            self._call_hook_api(self._autoscaling_client.record_lifecycle_action_heartbeat, hook, instance_id)
 
     def get_hook_wait_period(self, hook: str) -> HookWaitPeriod | None:
         own_id = self._metadata.get_instance_identity().instance_id
@@ -260,13 +261,16 @@ def _parse_group_instance(entry: Mapping[str, Any]) -> Instance:
         "pending",
         str(entry["LifecycleState"]),
         format_template_id_and_version(entry),
+        unhealthy=str(entry.get("HealthStatus", "")).lower() == "unhealthy",
     )
 
 
 def _merge_group_fields(ec2_instance: Instance, group_instance: Instance | None) -> Instance:
-    """Add the fields that only Auto Scaling knows, the lifecycle state and the launch template, to EC2's description."""
+    """Add the fields that only Auto Scaling knows (lifecycle state, launch template and health) to EC2's description."""
     return (
-        ec2_instance._replace(lifecycle=group_instance.lifecycle, template=group_instance.template)
+        ec2_instance._replace(
+            lifecycle=group_instance.lifecycle, template=group_instance.template, unhealthy=group_instance.unhealthy
+        )
         if group_instance
         else ec2_instance
     )

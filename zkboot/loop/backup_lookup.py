@@ -4,6 +4,7 @@ from zkboot.loop.unknown_facts import read_or_unknown
 from zkboot.model import BackupSummary, ClusterRecord, Observation, Unknown
 from zkboot.policy import apply_due_report, data_loss, plan_cycle
 from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.dead_hosts import waits_for_dead_hosts
 from zkboot.policy.majority_lost import recovery_may_lose_writes
 from zkboot.policy.ranking import DataRank
 from zkboot.policy.table import ROWS_BY_NUMBER
@@ -55,7 +56,7 @@ def find_best_backup(world: World, view: ClusterView, record: ClusterRecord) -> 
 
 
 def can_backup_affect_decision(observation: Observation) -> bool:
-    """Whether a backup can affect the decision: too few voters remain, or the group's last members are terminating.
+    """Whether a backup can affect the decision: too few voters remain, hosts are dead, or the last members are terminating.
 
     A backup does not matter while an operator's intent stands or a seed is at work. A row above those that compare backups
     decides then, and the search for the newest backup would only delay the cycle.
@@ -65,4 +66,7 @@ def can_backup_affect_decision(observation: Observation) -> bool:
         return False
     if observation.terminating is True and view.group.desired == 0:
         return True
-    return observation.quorum is None and ROWS_BY_NUMBER[plan_cycle(observation).row].needs_newest_backup
+    if observation.quorum is not None:
+        return False
+    decision = plan_cycle(observation)
+    return ROWS_BY_NUMBER[decision.row].needs_newest_backup or waits_for_dead_hosts(view, decision)

@@ -3,6 +3,7 @@
 import time
 from collections.abc import Callable
 
+from zkboot.actions.context import ActionContext
 from zkboot.host import systemd
 from zkboot.loop.unknown_facts import read_or_unknown
 from zkboot.model import Observation, Unknown
@@ -40,6 +41,13 @@ def extend_lifecycle_hook(world: World, hook: str) -> None | Unknown:
         return None
     with step("heartbeat"):
         return read_or_unknown(lambda: world.group.send_hook_heartbeat(hook))
+
+
+def extend_hooks_of_dead_hosts(context: ActionContext) -> None:
+    """Send a heartbeat for the termination hook of each dead host that the decision keeps. Raises UnknownFact."""
+    for instance_id in context.decision.hosts_to_keep:
+        with step("heartbeat"):
+            context.world.group.send_hook_heartbeat(context.settings.aws.termination_hook, instance_id)
 
 
 def describe_termination_deadline(world: World, hook: str, observation: Observation) -> str:

@@ -139,3 +139,4 @@ class Decision(NamedTuple):
     detail: str = ""  # more about `code`
     has_warning: bool = False  # the reason has a warning, so it is printed although the node is healthy
     has_advice: bool = False  # the reason of this wait names a command already
+    hosts_to_keep: tuple[str, ...] = ()  # the ids of dead hosts whose termination hooks this cycle extends

@@ -98,6 +98,7 @@ class ProbeResult(NamedTuple):
     names: int = 0  # for about how many top-level znodes the server keeps metrics, if they are many
     differs: bool = False  # it counts digest mismatches that the leader does not count, so the two trees differ
     skips_reads: bool = False  # it answered a later request of the session, but not the probe's read
+    identity_zxid: int | None = None  # the last change of the identity znode; 0 if that znode is missing, None if unknown
 
     def diagnose(self, previous: "ProbeResult | None") -> Symptom:
         """Return the symptom that this probe and the previous probe show.
@@ -171,6 +172,7 @@ class Instance(NamedTuple):
     state: str  # EC2's: pending, running, shutting-down, stopping, stopped, terminated; `unknown` where EC2 does not answer
     lifecycle: str  # the group's: Pending, Pending:Wait, InService, Terminating:Wait, …
     template: str = ""  # the launch template and its version, from which the group launched it; "" if that is unknown
+    unhealthy: bool = False  # Auto Scaling's health status is `Unhealthy`
 
 
 class Group(NamedTuple):
@@ -227,3 +229,4 @@ class Limits(NamedTuple):
     lossless_restore_at_any_age: bool = False  # `auto_restore` is not set, so it does not limit a restore that loses nothing
     replace_after: float = 0.0  # a member that has not served for so long asks for its own replacement; 0 is off
     dns_drain_seconds: float = 0.0  # how long DNS may still name a member that has left; 0 without DNS records
+    require_lossless: bool = False  # a new generation begins without an operator only if it provably loses no write

@@ -85,7 +85,7 @@ def apply_health_symptoms(view: ClusterView, decision: Decision) -> Decision:
             code=decision.code or (ReasonCode.DIVERGENCE if has_diverged_from_leader(view) else ReasonCode.NONE)
         )
     if decision.action is not Action.HALT and health.out_of_memory:
-        decision = with_warning(decision, 'the server ran out of memory: see "The heap is full" in the manual')
+        decision = with_warning(decision, "the server ran out of memory: see docs/full-heap.md")
     if decision.action in (Action.HEALTHY, Action.WAIT) and health.top_level_znodes > TOP_LEVEL_ZNODE_WARNING_COUNT:
         rounded_count = health.top_level_znodes // 1000 * 1000
         slow = f"`mntr` is slow, because the server keeps metrics for more than {rounded_count:,} top-level znodes"

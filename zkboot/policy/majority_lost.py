@@ -15,7 +15,7 @@ from zkboot.model import (
 )
 from zkboot.policy.cluster_creation import advise_adoption
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.policy.data_loss import backup_is_lossless, data_is_lossless
+from zkboot.policy.data_loss import backup_is_lossless, data_is_lossless, generation_may_have_writes
 from zkboot.policy.ranking import DataRank
 from zkboot.policy.row_helpers import condition_has_lasted, make_decision, make_halt_decision, termination_reason
 from zkboot.policy.terms import CONDITION_NO_QUORUM, election_rank, majority_of
@@ -40,24 +40,27 @@ def wait_for_election(view: ClusterView) -> Decision:
 
 
 def advise_on_unresponsive_voters(view: ClusterView) -> str:
-    """Return the advice on voters that have not reported for a long time, or "" if there are none.
-
-    Auto Scaling does not solve this by itself: it replaces only one instance at a time, and waits for that instance.
-    """
-    timeout_seconds = max(2 * view.observation.limits.start, 3 * view.observation.limits.report)
+    """Return the advice on voters that have not reported for a long time, or "" if there are none."""
     peer_ids = (i for i in map(view.instance_id_of, view.remaining_voters) if i and i != view.observation.me.instance_id)
     stopped = {i.id for i in view.group.instances.values() if i.state in ("stopping", "stopped")} if view.group else set()
-    unresponsive = [
-        i
-        for i in peer_ids
-        if i not in stopped and (i not in view.reports or view.observation.date - view.reports[i].read > timeout_seconds)
-    ]
-    if not unresponsive or not condition_has_lasted(view, CONDITION_NO_QUORUM, timeout_seconds):
+    unresponsive = [i for i in peer_ids if i not in stopped and instance_is_silent(view, i)]
+    if not unresponsive or not condition_has_lasted(view, CONDITION_NO_QUORUM, silence_timeout_seconds(view)):
         return ""
     return (
         f"; no report comes from {', '.join(unresponsive)}. If an instance hangs and a reboot does not help, terminate it, "
         f"which loses the writes that only it has: `aws ec2 terminate-instances --instance-ids {unresponsive[0]}`"
     )
+
+
+def silence_timeout_seconds(view: ClusterView) -> float:
+    """Return the time in which each running member notices that the quorum is lost, and reports."""
+    return max(2 * view.observation.limits.start, 3 * view.observation.limits.report)
+
+
+def instance_is_silent(view: ClusterView, instance_id: str) -> bool:
+    """Whether that instance has written no report for a long time."""
+    report = view.reports.get(instance_id)
+    return report is None or view.observation.date - report.read > silence_timeout_seconds(view)
 
 
 def advise_on_unmanaged_server(view: ClusterView) -> str:
@@ -152,6 +155,22 @@ def recovery_may_lose_writes(view: ClusterView) -> bool:
 
 def newest_backup_is_lossless(view: ClusterView) -> bool:
     return view.newest_backup is not None and backup_is_lossless(view, view.newest_backup)
+
+
+def reseed_is_safe_enough(view: ClusterView) -> bool:
+    """Whether `ensemble.require_lossless` allows a reseed from the newest survivor."""
+    return not view.observation.limits.require_lossless or data_is_lossless(view, view.ranked_survivor_data[0].rank)
+
+
+def restore_is_safe_enough(view: ClusterView) -> bool:
+    """Whether `ensemble.require_lossless` allows a restore of the newest backup."""
+    return not view.observation.limits.require_lossless or newest_backup_is_lossless(view)
+
+
+def new_creation_is_safe_enough(view: ClusterView) -> bool:
+    """Whether `ensemble.require_lossless` allows an empty cluster in place of a creation that has lost its seed."""
+    assert view.record is not None
+    return not view.observation.limits.require_lossless or not generation_may_have_writes(view.record)
 
 
 def copy_bucket_is_ahead(view: ClusterView) -> bool:
@@ -313,8 +332,10 @@ def halt_with_recovery_choices(view: ClusterView) -> Decision:
     if backup is not None and backup.stream_read_error:
         choices.insert(0, f"give the instances' role its rights back, and zkboot goes on by itself: {backup.stream_read_error}")
     choices.append("`zkboot create --accept-data-loss` begins with an empty tree")
+    lacks_proof = view.observation.limits.require_lossless and recovery_may_lose_writes(view)
+    cause = ", ensemble.require_lossless forbids a recovery that may lose writes" if lacks_proof else ""
     return make_halt_decision(
-        f"too few voters of cluster {cluster} remain (lost: {lost}), and an operator must choose:", *choices
+        f"too few voters of cluster {cluster} remain (lost: {lost}){cause}, and an operator must choose:", *choices
     )
 
 

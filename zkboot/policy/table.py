@@ -20,6 +20,7 @@ from zkboot.policy import (
     common_rules,
     conflicts,
     damaged_disk,
+    dead_hosts,
     joining,
     majority_lost,
     member,
@@ -282,8 +283,8 @@ ROWS = name_rows(
     member_serving=Row(
         6,
         when(QUORUM_SERVES, NODE_IS_MEMBER, ("this node's server serves", lambda view: view.is_serving)),
-        "The node is healthy. A new instance completes its launch hook, but a canary must first keep up with the leader. The "
-        "leader also makes one reconfiguration per cycle, if one is due.",
+        "The node is healthy. A new instance completes its launch hook once the other voters have reached its ports, and a "
+        "canary must first keep up with the leader. The leader also makes one reconfiguration per cycle, if one is due.",
         "With one reconfiguration at a time, the ensemble keeps a quorum at every step.",
         member.decide_for_serving_member,
         awaits=AwaitedEvent.SERVERS,
@@ -457,6 +458,10 @@ ROWS = name_rows(
                 "the stream can be read, or that data provably has every acknowledged write",
                 lambda view: not majority_lost.unreadable_stream_may_be_newer(view),
             ),
+            (
+                "`ensemble.require_lossless` is off, or that data provably has every acknowledged write",
+                lambda view: majority_lost.reseed_is_safe_enough(view),
+            ),
             COPY_BUCKET_IS_NOT_AHEAD,
         ),
         "The member with the newest data (the highest epoch, then the highest zxid) becomes the seed of a new generation.",
@@ -470,6 +475,10 @@ ROWS = name_rows(
             (
                 "the newest backup is newer than the data of every surviving member, and `ensemble.auto_restore` allows its age",
                 lambda view: majority_lost.may_restore_automatically(view),
+            ),
+            (
+                "`ensemble.require_lossless` is off, or that backup provably has every acknowledged write",
+                lambda view: majority_lost.restore_is_safe_enough(view),
             ),
             COPY_BUCKET_IS_NOT_AHEAD,
         ),
@@ -485,7 +494,11 @@ ROWS = name_rows(
             (
                 "the creation of the cluster never finished, and no data of the cluster exists",
                 lambda view: majority_lost.cluster_never_had_data(view),
-            )
+            ),
+            (
+                "`ensemble.require_lossless` is off, or the lost seed has never started its server",
+                lambda view: majority_lost.new_creation_is_safe_enough(view),
+            ),
         ),
         "Create the cluster again.",
         "The first seed was lost before any data was written.",
@@ -509,6 +522,11 @@ COMMON_RULES = {
     ),
     common_rules.wait_if_paused: (
         "During a pause, the node waits instead of starting a server, changing the members or touching the data."
+    ),
+    dead_hosts.release_or_keep_dead_hosts: (
+        "If a recovery waits only for instances that Auto Scaling calls unhealthy, a new instance completes its launch hook "
+        "early, so that Auto Scaling replaces the next of them. During a pause, and if `ensemble.require_lossless` forbids the "
+        "recovery, the nodes extend the termination hooks of these instances instead."
     ),
     common_rules.back_off_in_crash_loop: (
         "If the server has exited soon after each of five starts in a row, the node waits half of `timing.start_limit` between "

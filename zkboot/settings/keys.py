@@ -168,6 +168,13 @@ class Ensemble(NamedTuple):
             "this replacement off"
         ),
     ] = 1800
+    require_lossless: Annotated[
+        bool,
+        Rule(
+            "whether zkboot recovers from a lost majority by itself only if it can prove that no write was lost. Without that "
+            "proof it then halts, and delays the termination of dead hosts, which may have the last writes"
+        ),
+    ] = False
 
 
 class Zookeeper(NamedTuple):
@@ -427,6 +434,7 @@ class Settings(NamedTuple):
             consistency=self.timing.consistency,
             auto_restore=self.ensemble.auto_restore,
             lossless_restore_at_any_age=self.any_age,
+            require_lossless=self.ensemble.require_lossless,
             replace_after=self.ensemble.replace_after,
             report=self.timing.report_interval,
             backups=self.backup.interval > 0,

@@ -5,8 +5,9 @@ answers are lost.
 
 S3 has strongly consistent compare-and-set by ETag, and Date and LastModified in whole seconds. EC2 may not know a new instance
 for a while. It still lists a terminated instance for a while, and then no longer knows it. The group has launch and termination
-hooks with wait states that never time out here, and launches one replacement for each missing instance. Simplified: the only
-zones are three in rotation, and there are no warm pools.
+hooks, and launches one replacement for each missing instance. It terminates an unhealthy instance only while the desired number
+of instances is in service. Simplified: only the hooks of a failed host time out, the only zones are three in rotation, and there
+are no warm pools.
 """
 
 import hashlib
@@ -76,13 +77,16 @@ class Machine:
         self.state = "pending"
         self.lifecycle = "Pending"
         self.ended = math.inf
+        self.host_failed = False  # it has no power, although EC2 calls it running
+        self.unhealthy = False
+        self.heartbeat_at = 0.0  # when the timeout of its hook began
         self._told: Instance | None = None  # the last answer
 
     def instance(self) -> Instance:
         description = self._told
         if description is None or description.state != self.state or description.lifecycle != self.lifecycle:
             description = self._told = Instance(self.id, self.address, self.zone, self.state, self.lifecycle, self.template)
-        return description
+        return description._replace(unhealthy=True) if self.unhealthy else description
 
     def told(self, at: float, remembered: float) -> Instance | None:
         """Return EC2's answer about this instance.
@@ -108,6 +112,8 @@ class Fleet:
         self.new_images = False  # the launch template changes every 30 seconds
         self.template = ""
         self.launch_timeout = 0.0  # seconds for which an instance that died during its launch stays in the group
+        self.hook_timeout = 45.0  # seconds for which a hook waits for a failed host
+        self.outdated: set[str] = set()  # the instances that a rolling replacement replaces
         self.lists_terminated_seconds = 120.0  # seconds for which EC2 still lists a terminated instance
         self.delay: Callable[[], float] = lambda: 0.0  # seconds until EC2 knows a new instance
         self.shuts_down: Callable[[], float] = lambda: 0.0  # seconds of a shutdown until EC2 says `terminated`
@@ -127,6 +133,7 @@ class Fleet:
             self.template = f"lt:{self._now() // 30:.0f}"
         if self.frozen:
             return
+        self._replace_failed_hosts()
         counted = []
         for machine in self.machines.values():
             lifecycle = machine.lifecycle
@@ -142,11 +149,32 @@ class Fleet:
                 machine.lifecycle, machine.state = "Pending:Wait", "running"
             if lifecycle[0] != "T":  # Terminating
                 counted.append(machine)
-        if len(counted) < self.desired:
+        outdated = [m for m in counted if m.id in self.outdated]
+        if len(counted) < self.desired + bool(outdated):
             self._launch()
+        elif outdated:
+            if self._count_in_service() > self.desired:
+                self._open_termination_hook(outdated[0])
         elif len(counted) > self.desired:
-            machine = self.choose(counted)
-            machine.lifecycle = "Terminating:Wait"
+            self._open_termination_hook(self.choose(counted))
+
+    def _count_in_service(self) -> int:
+        return sum(m.lifecycle == "InService" for m in self.machines.values())
+
+    def _open_termination_hook(self, machine: Machine) -> None:
+        machine.lifecycle, machine.heartbeat_at = "Terminating:Wait", self._now()
+
+    def _replace_failed_hosts(self) -> None:
+        for machine in self.machines.values():
+            if not (machine.host_failed or machine.unhealthy) or machine.state in ("shutting-down", "terminated"):
+                continue
+            if machine.lifecycle == "InService":
+                machine.unhealthy = True
+                if self._count_in_service() >= self.desired:
+                    self._open_termination_hook(machine)
+            elif machine.host_failed and machine.state != "unknown" and self._now() > machine.heartbeat_at + self.hook_timeout:
+                machine.lifecycle = "Terminating:Proceed"
+                self.terminate(machine)
 
     def _launch(self) -> None:
         number = len(self.machines) + 1

@@ -25,7 +25,7 @@ class Faults:
     def __init__(self, sim: Simulation, seed: int) -> None:
         self.sim, self.seed = sim, seed
         self.random = random.Random(f"chaos {seed}")
-        self.two_versions = self.late_disks = self.orderly = self.gray = False
+        self.two_versions = self.late_disks = self.orderly = self.gray = self.dead_hosts = False
         self.wishes: random.Random | None = None  # each new instance has another setting zookeeper.tls
 
     @property
@@ -50,11 +50,12 @@ class Faults:
             self.stop_instances: 6 if self.orderly else 0,
             self.half_dead: 12 if self.gray else 0,
             self.upgrade: 3 if self.two_versions else 0,
+            self.fail_hosts: 25 if self.dead_hosts else 0,
         }
 
     def strike(self, few: bool) -> None:
         """Cause one fault. With `few`, choose only among the faults that take a quorum away."""
-        if few:
+        if few and not self.dead_hosts:
             self.random.choice((self.power_cut, self.power_cut, self.swap, self.wipe))()
         else:
             self.random.choices(list(self.kinds), list(self.kinds.values()))[0]()
@@ -151,6 +152,16 @@ class Faults:
     def terminate(self) -> None:
         for node in self.some():
             self.sim.fleet.terminate(node.machine)
+
+    def fail_hosts(self) -> None:
+        """Let some hosts fail, most of them for good. A rolling replacement may begin at the same time."""
+        for node in self.some():
+            self.sim.fail_host(node)
+            if self.random.random() < 0.3:
+                self.sim.after(self.random.uniform(5, 120), partial(self.sim.repair_host, node))
+        if self.random.random() < 0.2:
+            self.sim.fleet.outdated = set(self.sim.nodes)
+        self.sim.run(self.random.choice((0.0, 0.0, 45.0, 90.0)))
 
     def stop_instances(self) -> None:
         for node in self.some():

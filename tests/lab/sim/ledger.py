@@ -144,6 +144,8 @@ class Ledger:
             held |= self._sim.backups.restorable_writes(new.source, self._sim.nodes[new.seed].backups.asked_at)
         if new.state is GenerationState.RESEEDING:
             held |= self._sim.backups.streamed()
+        if self._sim.settings.ensemble.require_lossless and (lost := sorted(self.promised - held)):
+            self.broken(f"generation {new.generation} lacks writes, despite ensemble.require_lossless: {lost[:5]}")
         self._excuse_all_but(held)
         if new.state is GenerationState.CREATING:
             self.excused |= {w.number for w in self.acknowledged.values() if w.generation not in old.created}

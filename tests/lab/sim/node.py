@@ -217,11 +217,12 @@ class NodeLink:
         self.asked("set unhealthy")
         self.node.machine.lifecycle = "Terminating:Wait"
 
-    def send_hook_heartbeat(self, hook: str) -> None:
-        self.asked("heartbeat")
+    def send_hook_heartbeat(self, hook: str, instance_id: str = "") -> None:
+        self.asked("heartbeat for a dead host" if instance_id else "heartbeat")
+        self._sim.fleet.machines[instance_id or self.node.id].heartbeat_at = self._sim.now
 
     def get_hook_wait_period(self, hook: str) -> None:
-        """Return at once: no hook times out in the simulation."""
+        """Return at once: the simulation does not limit the number of heartbeats."""
 
     def get_launch_failure_reason(self) -> str:
         return ""

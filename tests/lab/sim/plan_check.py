@@ -80,6 +80,7 @@ def deviations_from_plan(node: Node, cycle: CycleResult) -> Iterator[str]:
     stopped = cycle.decision.action is Action.HALT and plan.action is Action.BUILD_SEED  # by the witness of another cluster
     completed = cycle.observation is not None and not cycle.nothing_done and not stopped
     expected = {effect: plan.action in always for effect, (always, maybe) in EFFECTS.items() if plan.action not in maybe}
+    expected["heartbeat for a dead host"] = bool(plan.hosts_to_keep)
     expected["before mark over"] = plan.marks_disk_replaced
     if plan.report is not None or plan.action in (Action.WAIT, Action.HALT):
         expected[f"put control/c/reports/{node.id}.json"] = plan.report is not None

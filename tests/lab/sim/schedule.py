@@ -34,6 +34,8 @@ NEW_IMAGES_ONE_IN = 7  # in one of so many schedules, the image changes again an
 GRACEFUL_SHUTDOWN_ONE_IN = 5  # in one of so many schedules, EC2 shuts instances down in order before it stops or terminates them
 GRAY_FAILURES_ONE_IN = 11  # in one of so many schedules, servers get half dead, and members soon ask for their replacement
 ROLLING_RESTARTS_ONE_IN = 13  # in one of so many schedules, a rolling restart begins before each fault
+DEAD_HOSTS_ONE_IN = 17  # in one of so many schedules, hosts fail while EC2 still calls their instances running
+REQUIRE_LOSSLESS_ONE_IN = 19  # one in so many schedules begins with the setting ensemble.require_lossless
 FORGETFUL_EC2_SHARE = 0.3  # the share of schedules in which EC2 soon forgets terminated instances
 QUICK_CHECKS_SHARE = 0.5  # the share of schedules with quick checks; the others have more full checks, and so more races
 PARTS = (
@@ -54,6 +56,8 @@ PARTS = (
     "new images",
     "orderly ends",
     "gray",
+    "dead hosts",
+    "require lossless",
     "quick checks",
 )
 
@@ -117,6 +121,8 @@ class Schedule:
         if self.seed % GRAY_FAILURES_ONE_IN == 2 and "gray" not in self.left_out:
             self.faults.gray = True
             sim.settings = sim.settings._replace(ensemble=sim.settings.ensemble._replace(replace_after=15.0))
+        self.faults.dead_hosts = self.seed % DEAD_HOSTS_ONE_IN == 10 and "dead hosts" not in self.left_out
+        sim.require_lossless(self.seed % REQUIRE_LOSSLESS_ONE_IN == 10 and "require lossless" not in self.left_out)
         sim.quick_checks = (
             random.Random(f"quick {self.seed}").random() < QUICK_CHECKS_SHARE and "quick checks" not in self.left_out
         )
@@ -158,7 +164,7 @@ class Schedule:
         """Do what zkboot's log lines ask of an operator.
 
         Interrupt a command that takes long. Cancel, on any node, a command that no longer has an owner. Let the group grow if a
-        member waits for this.
+        member waits for this. Accept a loss that only a setting forbids, and give up dead hosts that have the last data.
         """
         for node in self.sim.living():
             self.sim.interrupt(node)
@@ -167,6 +173,12 @@ class Schedule:
             self.faults.abort(up[-1])
         if any("as soon as the group has grown to three" in node.said for node in up):
             self.sim.scale(3)
+        if any("ensemble.require_lossless" in node.said for node in up):
+            self.sim.require_lossless(False)
+        if any("no other data is known" in node.said for node in up):
+            for node in self.sim.living():
+                if node.machine.host_failed and node.machine.state == "running":
+                    self.sim.fleet.terminate(node.machine)
         self.sim.after(7.0, self.follow_operator_advice)
 
 

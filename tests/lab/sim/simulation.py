@@ -99,7 +99,7 @@ class Simulation(Scheduler):
         self.power_off(node)
 
     def boot(self, node: Node) -> None:
-        if node.up or node.gone:
+        if node.up or node.gone or node.machine.host_failed:
             return
         node.up, node.boots, node.booted = True, node.boots + 1, self.now
         node.tell(f"boots ({node.boots})")
@@ -120,6 +120,17 @@ class Simulation(Scheduler):
         node.tell(f"power cut{at}")
         self.power_off(node)
         self.after(seconds, lambda: self.boot(node))
+
+    def fail_host(self, node: Node) -> None:
+        """Cut the node's power until `repair_host`. EC2 still calls the instance running, and its status checks fail."""
+        node.tell("its host fails")
+        node.machine.host_failed, node.machine.heartbeat_at = True, self.now
+        self.power_off(node)
+
+    def repair_host(self, node: Node) -> None:
+        """Boot the node again. If Auto Scaling calls the instance unhealthy by now, it replaces the instance all the same."""
+        node.machine.host_failed = False
+        self.boot(node)
 
     def shut_down(self, machine: Machine) -> float:
         """Shut the machine down in order, soon. Return the seconds after which its power is cut in any case."""
@@ -159,6 +170,10 @@ class Simulation(Scheduler):
         """Cut these nodes off from all others, but not from AWS."""
         self.tell(f"--- cut off from the others: {', '.join(n.id for n in nodes)}")
         self.islands = {n.address: 1 for n in nodes}
+
+    def require_lossless(self, value: bool = True) -> None:
+        """Change the setting `ensemble.require_lossless` on all nodes."""
+        self.settings = self.settings._replace(ensemble=self.settings.ensemble._replace(require_lossless=value))
 
     def scale(self, desired: int) -> None:
         self.tell(f"--- desired capacity {desired}")

@@ -122,8 +122,9 @@ def test_two_of_three_hang_and_the_successor_gives_the_command(region: Region, w
     watched.wait_alarm("new-generation", fires=False)
     for machine in hanging:
         machine.power_cut()
-        region.autoscaling.fail(machine.instance_id)
     first, second = hanging
+    # The second instance hangs too, but passes EC2's status checks.
+    region.autoscaling.fail(first.instance_id)
     zk.wait_until(lambda: region.lifecycle(first) == "Terminating:Wait", "Auto Scaling takes the first")
     region.autoscaling.complete("zk", "zkboot-terminate", first.instance_id, "CONTINUE")  # as its timeout does
     (successor,) = zk.wait_until(new, "one successor is launched")
