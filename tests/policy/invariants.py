@@ -3,8 +3,7 @@
 Each invariant is a function of (facts, decision). Its docstring is its English sentence. An invariant is checked only for
 decisions with its actions, or for every decision if it names no actions.
 This file and `quorum_invariants.py` say what must *not* happen. `progress.py` and `progress_alone.py` say what must happen.
-`reasons.py` says
-what a reason must name. `proof.py` collects all of them in `INVARIANTS`.
+`reasons.py` says what a reason must name. `proof.py` collects all of them in `INVARIANTS`.
 """
 
 from collections.abc import Callable

@@ -5,13 +5,17 @@ A *variant* is a function with the parameters of one release. A call goes to the
 
 import inspect
 from collections.abc import Callable, Mapping, Sequence
-from functools import wraps
+from functools import cache, wraps
 from typing import Any, get_args, get_origin
 
-from zkboot import constructor_name
 from zkboot.legacy.parameters import former_parameter_names
 
 Function = Callable[..., Any]
+
+
+def constructor_name(cls: type) -> str:
+    """The method that receives the arguments of a class."""
+    return "__new__" if issubclass(cls, tuple) else "__init__"
 
 
 def variants_of(target: Function) -> Sequence[Function]:
@@ -60,9 +64,14 @@ def overloaded(*variants: Function) -> Function:
     if former_parameter_names(variants[0]):
         variants = (variants[0], renamed(variants[0]), *variants[1:])
 
+    present_keywords = inspect.signature(variants[0]).parameters.keys()
+    differ_only_in_names = all(hasattr(variant, "present_names") for variant in variants[1:])
+
     @wraps(variants[0])
     def call(*arguments: Any, **named: Any) -> Any:
-        return choose_variant(variants, arguments, named)(*arguments, **named)
+        # Comparing signatures is slow, and some kept methods are called for each znode.
+        is_present = differ_only_in_names and named.keys() <= present_keywords
+        return (variants[0] if is_present else choose_variant(variants, arguments, named))(*arguments, **named)
 
     call.variants = variants  # type: ignore[attr-defined]
     return call
@@ -81,25 +90,18 @@ def _set_constructor(cls: type, constructor: Function) -> None:
 
 def with_former_keywords(target: Any) -> Any:
     """Return a function or class that also takes the former names of its parameters. A class is changed, and returned itself."""
-    former_names = former_parameter_names(target)
-    if not former_names or len(variants_of(target)) > 1:
-        return target
-    [present] = variants_of(target)
-    former = renamed(target)
-    former_keywords = set(former_names.values()) - set(inspect.signature(present).parameters)
-
-    @wraps(present)
-    def call(*arguments: Any, **named: Any) -> Any:
-        return (present if former_keywords.isdisjoint(named) else former)(*arguments, **named)
-
-    call.variants = (present, former)  # type: ignore[attr-defined]
-    if isinstance(target, type):
-        _set_constructor(target, call)
-        return target
-    return call
+    return _add_renamed_variant(target) if former_parameter_names(target) and len(variants_of(target)) == 1 else target
 
 
-def renamed(target: Function, **former_names: str) -> Function:
+@cache
+def _add_renamed_variant(target: Function) -> Function:
+    if not isinstance(target, type):
+        return overloaded(target)
+    _set_constructor(target, overloaded(*variants_of(target), renamed(target)))
+    return target
+
+
+def renamed(target: Function, /, **former_names: str) -> Function:
     """The variant of a function or a constructor in which parameters have their former names.
 
     These are the names in `legacy.parameters`, and still older ones that the caller gives, as in `view="words"`.
@@ -113,18 +115,5 @@ def renamed(target: Function, **former_names: str) -> Function:
         return present(*arguments, **{present_names.get(name, name): value for name, value in named.items()})
 
     parameters = [parameter.replace(name=former_names.get(name, name)) for name, parameter in signature.parameters.items()]
-    call.__signature__ = signature.replace(parameters=parameters)  # type: ignore[attr-defined]
-    return call
-
-
-def ignoring(target: Function, *removed: str) -> Function:
-    """The former variant of a function or a constructor whose last optional parameters were removed. They have no effect."""
-    present = renamed(target)
-    kept = inspect.signature(present)
-    further = [inspect.Parameter(name, inspect.Parameter.POSITIONAL_OR_KEYWORD, default=None) for name in removed]
-
-    def call(*arguments: Any, **named: Any) -> Any:
-        return present(*arguments[: len(kept.parameters)], **{name: named[name] for name in named if name not in removed})
-
-    call.__signature__ = kept.replace(parameters=[*kept.parameters.values(), *further])  # type: ignore[attr-defined]
+    vars(call).update(__signature__=signature.replace(parameters=parameters), present_names=present_names)
     return call

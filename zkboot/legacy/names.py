@@ -4,13 +4,10 @@ A renamed parameter goes into `legacy.parameters`, and a renamed method or field
 kept name change in another way, point its line at a function in `legacy` that also takes the former ones (`legacy.arguments`).
 """
 
-from collections.abc import Mapping, Sequence
 from importlib import import_module
 from importlib.abc import Loader
 from importlib.machinery import ModuleSpec
 from types import ModuleType
-
-from zkboot.legacy.arguments import Function, accepts, with_former_keywords
 
 # Each line has the former module, the present module, and the names that went there: NAME, FORMER=PRESENT, or * for all others.
 TABLE = """\
@@ -759,6 +756,7 @@ words policy.trust held_here=mark_damaged_if_foreign_disk
 world node_protocols Clock DiskApi PLAIN=NO_TLS Peer=ServerStats ServerApi Tls=TlsApi View=ConfigurationAndIdentity
 world world GroupApi=AutoScalingApi HookWait=HookWaitPeriod Listed=ListingEntry Metadata=MetadataApi NO_NAMES=NO_DNS_RECORDS
 world world Names=DnsRecords Store=StateStore Stored=StoredObject
+zkboot legacy.importer old_names
 zookeeper.archives zookeeper.data.quarantine * Archives=Quarantine FULL=DISK_FULL_THRESHOLD_BYTES GIVEN_UP=DELETING_MANIFEST
 zookeeper.archives zookeeper.data.quarantine MANIFEST=COMPLETE_MANIFEST MOVING=MOVING_MANIFEST RETURNED=RETURNED_MANIFEST
 zookeeper.archives zookeeper.data.quarantine RETURNING=RETURNING_MANIFEST
@@ -881,22 +879,19 @@ ROWS |= {"beginning": (12, 13, 14, 15, 16), "lost": (17, 18, 19, 20, 21, 22)}
 NAMES |= {f"policy.{old}.{kind}_{n}": f"legacy.policy.{kind}_{n}" for old in ROWS for n in ROWS[old] for kind in ("row", "then")}
 
 
-def find(module: str, name: str) -> object:
-    """The present object for `name` of the former `module` ("zkboot.words"). Raises AttributeError if there never was one."""
+def locate(module: str, name: str) -> tuple[str, str]:
+    """Return the present module and name for `name` of the former `module` ("zkboot.words")."""
     old = module.removeprefix("zkboot.")
     home, _, new = NAMES.get(f"{old}.{name}", f"{MODULES.get(old, old)}.{name}").rpartition(".")
-    if name.startswith("__") or (home, new) == (old, name) or f"{old}.{name}" in MODULES:
+    return module if home == old else f"zkboot.{home}", new
+
+
+def find(module: str, name: str) -> object:
+    """The present object for `name` of the former `module`. Raises AttributeError if there never was one."""
+    home, new = locate(module, name)
+    if name.startswith("__") or (home, new) == (module, name) or f"{module}.{name}".removeprefix("zkboot.") in MODULES:
         raise AttributeError(f"module {module!r} has no attribute {name!r}")
-    return with_former_keywords(getattr(import_module(f"zkboot.{home}"), new))
-
-
-def variant_in_place(name: str, present: Function, arguments: Sequence[object], named: Mapping[str, object]) -> Function:
-    """The variant that accepts a call of a name in `zkboot.CHANGED_IN_PLACE`. It is `present` if the call is no former one."""
-    if accepts(present, arguments, named):  # so its body has raised the error, and must not run again
-        return present
-    from zkboot.legacy.in_place import IN_PLACE
-
-    return next((variant for variant in IN_PLACE[name] if accepts(variant, arguments, named)), present)
+    return getattr(import_module(home), new)
 
 
 def find_spec(module: str) -> ModuleSpec | None:

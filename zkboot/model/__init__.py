@@ -8,7 +8,6 @@ not by the node's own clock. Only the age of data in a bucket has an exception: 
 from importlib import import_module
 from typing import TYPE_CHECKING
 
-from zkboot import old_names
 from zkboot.model.ensemble import (
     MAX_SERVER_ID,
     SERVING_MODES,
@@ -62,7 +61,9 @@ else:
 
     def __getattr__(name: str) -> object:
         """Load the types of a cycle on first use. The quick check of each minute runs no cycle, and does not need them."""
-        return getattr(import_module("zkboot.model.cycle"), name) if name in __all__ else old_names(__name__)(name)
+        if name not in __all__:
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        return getattr(import_module("zkboot.model.cycle"), name)
 
 
 __all__ = [

@@ -1,10 +1,8 @@
 """Collects everything that docs/compatibility.md calls public, from the code of this checkout.
 
-`test_public.py` compares it with the list of each release, `lists/VERSION.json`. At a release,
-`python -m tests.unit.released.public` writes the new version's list. An existing list never changes.
-
-The Python names are those of 0.1.0 to 0.7.0, and none is added. Each list has them with the parameters of its own release, as
-`NAME(required optional= * keyword_only)`.
+The tests compare it with the lists of each release: `lists/VERSION.json`, and the Python names in `zkboot/legacy/releases`. At a
+release, `ZKBOOT_FORMER_NAMES=1 python -m tests.unit.released.public` writes the new version's lists. An existing list never
+changes. The Python names are those of 0.1.0 to 0.7.0, and none is added.
 """
 
 import argparse
@@ -12,10 +10,12 @@ import inspect
 import json
 import re
 from collections.abc import Iterator
+from contextlib import suppress
 from enum import EnumType
 from importlib import import_module
 from inspect import Parameter
 from pathlib import Path
+from pkgutil import resolve_name
 from typing import Any
 
 import hcl2
@@ -26,6 +26,8 @@ from zkboot.monitoring.metrics import METRICS
 
 ROOT = Path(__file__).resolve().parents[3]
 LISTS = Path(__file__).with_name("lists")
+PYTHON_LISTS = ROOT / "zkboot/legacy/releases"
+PYTHON_NAMES = {path.stem: json.loads(path.read_text(encoding="utf-8")) for path in sorted(PYTHON_LISTS.glob("*.json"))}
 RELEASES = {path.stem: json.loads(path.read_text(encoding="utf-8")) for path in sorted(LISTS.glob("*.json"))}
 
 
@@ -100,19 +102,44 @@ def lost(old: Any, new: Any, *path: str) -> Iterator[str]:
 def kept_names() -> dict[str, list[str]]:
     """Each kept Python name with its present parameters, by module."""
     names: dict[str, set[str]] = {}
-    for release in RELEASES.values():
+    for release in PYTHON_NAMES.values():
         for module, entries in release["names"].items():
             names.setdefault(module, set()).update(entry.partition("(")[0] for entry in entries)
-    return {module: [describe(module, name) for name in sorted(names[module])] for module in names}
+    return {module: [describe(name, getattr(import_module(module), name)) for name in sorted(names[module])] for module in names}
 
 
-def describe(module: str, name: str) -> str:
+def kept_members() -> dict[str, list[str]]:
+    """The present members of each kept class, with their parameters, by the path of the class."""
+    paths = {path for release in PYTHON_NAMES.values() for path in release["members"]}
+    return {path: list(describe_members(resolve_name(":".join(path.rsplit(".", 1))))) for path in paths}
+
+
+def describe_members(cls: type) -> Iterator[str]:
+    for name in sorted(member_names(cls)):
+        member = inspect.getattr_static(cls, name, None)
+        function = getattr(member, "__func__", member)
+        if inspect.isfunction(function):
+            yield describe(name, function, bound=not isinstance(member, staticmethod))
+        elif not hasattr(member, "present_name"):
+            yield name
+
+
+def member_names(cls: type) -> set[str]:
+    """The public attributes of a class, and those that its constructor gives to an instance."""
+    names = set(getattr(cls, "__members__", ()))
+    for base in (base for base in cls.__mro__ if base.__module__.startswith("zkboot")):
+        names.update(vars(base))
+        with suppress(KeyError, OSError, TypeError):
+            names.update(re.findall(r"\bself\.(\w+)", inspect.getsource(vars(base)["__init__"])))
+    return {name for name in names if not name.startswith("_")}
+
+
+def describe(name: str, target: Any, bound: bool = False) -> str:
     """A name with its parameters. It has none if it is no function or class of zkboot."""
-    target = getattr(import_module(module), name)
     if not callable(target) or not getattr(target, "__module__", "").startswith("zkboot") or isinstance(target, EnumType):
         return name
     try:
-        parameters = inspect.signature(target).parameters.values()
+        parameters = list(inspect.signature(target).parameters.values())[bound:]
     except ValueError:  # a class with the constructor of a built-in one
         return name
 
@@ -123,12 +150,13 @@ def describe(module: str, name: str) -> str:
     return f"{name}({' '.join([*positional, '*', *keywords] if keywords else positional)})"
 
 
-def write_list(version: str, contents: dict[str, Any]) -> None:
+def write_list(folder: Path, contents: dict[str, Any]) -> None:
     text = json.dumps(contents, indent=1, sort_keys=True)
     innermost = r'\[[^][{}]+\]|\{\s+"(default|required)": .*(\s+"type": .*)?\s+\}'  # each becomes one line
-    with (LISTS / f"{version}.json").open("x", encoding="utf-8") as file:
+    with (folder / f"{__version__}.json").open("x", encoding="utf-8") as file:
         file.write(re.sub(innermost, lambda match: re.sub(r"\s+", " ", match[0]), text) + "\n")
 
 
 if __name__ == "__main__":
-    write_list(__version__, public() | {"names": kept_names()})
+    write_list(PYTHON_LISTS, {"names": kept_names(), "members": kept_members()})
+    write_list(LISTS, public())

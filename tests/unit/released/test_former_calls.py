@@ -7,11 +7,12 @@ from unittest.mock import Mock
 import pytest
 
 from tests.lab.stream import BACKUPS_PREFIX, MemoryBucket
-from zkboot import _with_former_arguments
+from zkboot.aws.session import ClientCache
 from zkboot.backup.backup_location import BackupLocation
 from zkboot.legacy import backups
-from zkboot.legacy.arguments import variants_of
+from zkboot.legacy.arguments import overloaded, renamed, variants_of
 from zkboot.model import Action, DiskState
+from zkboot.record.json_fields import InvalidField
 from zkboot.restore import planning, plans
 from zkboot.settings.keys import Aws, Settings
 from zkboot.stream.point_in_time import LATEST
@@ -87,6 +88,32 @@ def test_classes_that_never_moved_take_their_former_arguments():
         kept("model.Decision")(1, Action.WAIT, "reason", never=1)
 
 
+def test_methods_take_their_former_keywords():
+    field = kept("record.fields.Field")("n", 3)
+    assert field.number(least=1, most=5) == field.as_int_between(minimum=1, maximum=5) == 3
+    with pytest.raises(InvalidField, match="from 4 to 5"):
+        field.number(4, most=5)
+    assert kept("backup.catalogue.Catalogue")((), 7.0).as_current_as(backups=()).date == 7.0
+
+
+def test_named_tuples_know_their_former_fields():
+    decision = kept("model.Decision")(1, Action.WAIT, "reason")._replace(whole=True, noted=("a",), reason="another")
+    assert (decision.lossless, decision.noted, decision.reason) == (True, ("a",), "another")
+    assert decision._asdict()["whole"] is True
+    assert [kept("model.Disk")(DiskState.DATA, restored=value).restored for value in (True, False)] == [True, False]
+    with pytest.raises((TypeError, ValueError), match="never"):
+        decision._replace(never=1)
+
+
+def test_removed_members_answer(monkeypatch):
+    for name, value in {"ACCESS_KEY_ID": "key", "SECRET_ACCESS_KEY": "secret", "CA_BUNDLE": "/ca.pem"}.items():
+        monkeypatch.setenv(f"AWS_{name}", value)
+    clients = ClientCache(Aws("first", region="eu-west-1", metadata_endpoint="http://127.0.0.1:9"))
+    credentials, region = clients.signing()
+    assert (credentials.access_key, region, clients.authorities()) == ("key", "eu-west-1", "/ca.pem")
+    assert kept("backup.restore.NodeBackups")(MemoryBucket(), SETTINGS, print).newest(cluster_id="c") is None
+
+
 def test_a_type_error_from_the_body_of_a_function_does_not_run_it_twice():
     calls = []
 
@@ -95,7 +122,7 @@ def test_a_type_error_from_the_body_of_a_function_does_not_run_it_twice():
         raise TypeError("from the body")
 
     with pytest.raises(TypeError, match="from the body"):
-        _with_former_arguments(put_report, "put_report")(1, 2, 3, 4, 5)
+        overloaded(put_report, renamed(put_report, view="words"))(1, 2, 3, 4, 5)
     assert calls == [5]
 
 
