@@ -5,6 +5,7 @@ functions as they can.
 """
 
 import io
+import os
 import struct
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator
@@ -204,3 +205,13 @@ def read_blocks(file: BinaryIO, path: str, max_record_bytes: int) -> Iterator[Lo
         parsed, end = parse_blocks(data, 0)
         yield from parsed
         unparsed = data[end:]
+
+
+def read_blocks_after(snapshot_zxid: int, log_folder: str, max_record_bytes: int) -> Iterator[tuple[LogBlock, str]]:
+    """Yield the blocks that a server replays after a snapshot, each with the path of its log. Raises DamagedData, OSError."""
+    logs = data_files.list_data_files(log_folder, data_files.LOG_PREFIX)
+    first_log_zxid = max((log.zxid for log in logs if log.zxid <= snapshot_zxid), default=0)
+    for path in (log.path for log in logs if log.zxid >= first_log_zxid and os.stat(log.path).st_size):
+        with open(path, "rb") as file:
+            for block in read_blocks(file, path, max_record_bytes):
+                yield block.slice_by_zxid(snapshot_zxid), path

@@ -162,6 +162,11 @@ class ChunkedReader:
         # The last length field that exceeded a chunk: its offset, its value, and the offset at which its bytes end.
         self._last_large_length = (0, 0, 0)
 
+    @property
+    def offset(self) -> int:
+        """The number of consumed bytes."""
+        return self._discarded_bytes + self.position
+
     def refill_buffer(self) -> None:
         """Discard the consumed bytes, and read more. Raises DamagedData if the stream has ended."""
         unread = self.buffer[self.position :]
@@ -207,7 +212,7 @@ class ChunkedReader:
 
     def _validate_length(self, length: int, item_bytes: int = 1) -> int:
         """Return the length that was read last. Raises DamagedData if no snapshot can have that length."""
-        end = self._discarded_bytes + self.position
+        end = self.offset
         if not -1 <= length <= MAX_LENGTH_BYTES // item_bytes:
             raise self.make_damage_error(f"the length {length} is wrong", INT.size)
         if length * item_bytes > CHUNK_BYTES:
@@ -258,7 +263,7 @@ class ChunkedReader:
 
         If a large length field has led to this offset, the message names that field as the likely cause.
         """
-        offset = self._discarded_bytes + self.position - bytes_back
+        offset = self.offset - bytes_back
         length_offset, length, end = self._last_large_length
         cause = (
             f" (check the length {length} at offset {length_offset})"

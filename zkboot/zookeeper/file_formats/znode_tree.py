@@ -255,10 +255,12 @@ class SnapshotScanner:
         self.sessions = {
             int(LONG.unpack_from(reader.read_bytes(SESSION_BYTES))[0]) for _ in range(reader.read_length(SESSION_BYTES))
         }
+        self.acl_table_offset = reader.offset
         self.acls_by_id: dict[int, tuple[Acl, ...]] = {OPEN_ACL_ID: OPEN_ACL}
         for _ in range(reader.read_length(MIN_ACL_BYTES)):
             (acl_id,) = LONG.unpack(reader.read_bytes(LONG.size))
             self.acls_by_id[acl_id] = tuple(_read_acl(reader) for _ in range(reader.read_length(MIN_ACL_BYTES)))
+        self.tree_offset = reader.offset
 
     def __iter__(self) -> Iterator[tuple[bytes, int, bytes, int]]:
         """Yield for each znode: its path, the size of its data, a buffer, and the offset in the buffer at which the data ends."""
