@@ -4,7 +4,7 @@ The tests' simulation implements the same protocols. Every method may raise `Unk
 unknown whether a change took effect.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple, Protocol
 
 from zkboot.model import (
@@ -19,6 +19,7 @@ from zkboot.model import (
     ServerProcess,
     TlsStage,
 )
+from zkboot.model.acls import ServedAcl
 from zkboot.zxids import counter_of, epoch_of
 
 
@@ -167,8 +168,11 @@ class DiskApi(Protocol):
         Building a new disk removes this flag.
         """
 
+    def prepare_snapshots_for_start(self) -> object:
+        """Rewrite or rename the snapshots from which a server would load a wrong tree. Every start needs this step first."""
+
     def write_server_config(self, super_digest: str | None, set_pending_aside: bool, znode_count: int = 0) -> None:
-        """Write zoo.cfg from the settings, right before a start. The dynamic configuration file stays.
+        """Write zoo.cfg from the settings, and also call `prepare_snapshots_for_start`. The dynamic configuration file stays.
 
         A pending configuration is put back, unless `set_pending_aside` is true. If `super_digest` is None, the present digest
         stays. `znode_count` is the size of the leader's tree; with 0, the size of this node's own snapshot counts.
@@ -250,3 +254,22 @@ class JoinDiagnostics:
 
 
 NO_DIAGNOSTICS = JoinDiagnostics()
+
+
+class AclsApi:
+    """The search for ACLs that this node's server has lost, and their repair. This base class searches nothing."""
+
+    def find_lost_paths(self) -> tuple[str, ...] | None:
+        """Return the znodes whose ACLs this node's files prove to be lost, or None if no search was made."""
+        return None
+
+    def read_acls(self, address: str, paths: Sequence[str]) -> dict[str, ServedAcl]:
+        """Return the ACLs that the server at `address` has for these znodes. A znode that does not exist is left out."""
+        return {}
+
+    def rewrite_acls(self, leader_address: str, acls: Mapping[str, ServedAcl]) -> list[str]:
+        """Write each ACL again, unless a client has changed or replaced it meanwhile. Return the paths that were written."""
+        return []
+
+
+NO_ACL_SEARCH = AclsApi()
