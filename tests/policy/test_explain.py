@@ -6,7 +6,7 @@ from itertools import islice
 import pytest
 
 from tests.policy.scenery import Alone, observe
-from tests.policy.space import PIECES, crossed, piece
+from tests.policy.space import PIECES, alone_other_side, crossed, piece
 from zkboot.model import Action, ConditionAge, DiskState, Mode, Observation, ResourceNames, ServerHealth, Symptom
 from zkboot.policy import decide_by_table, explain_skipped_rows, plan_cycle
 from zkboot.policy.table import ROWS
@@ -33,6 +33,23 @@ def test_a_paused_node_only_reports_stops_or_ends_what_was_begun(sample: list[Ob
         assert (paused.hook_to_extend == "termination") == (
             seen.terminating is True and paused.action is not Action.COMPLETE_TERMINATION_HOOK
         ), seen
+
+
+def test_require_lossless_only_turns_unproved_recoveries_into_halts(sample: list[Observation]) -> None:
+    recoveries = ("reseed", "restore", "create_again")
+    lost_majorities = (s for record in ("created, seed other", "creating, seed gone, started") for s in alone_other_side(record))
+    halted = set()
+    for seen in (*sample, *map(observe, islice(lost_majorities, 0, None, 29))):
+        default, strict = (
+            decide_by_table(seen),
+            decide_by_table(seen._replace(limits=seen.limits._replace(require_lossless=True))),
+        )
+        assert strict.lossless == default.lossless, seen
+        assert strict.lossless or strict.action not in (Action.RESEED, Action.RESTORE), seen
+        if strict.action is not default.action:
+            assert strict.action is Action.HALT and default.name in recoveries, seen
+            halted.add(default.name)
+    assert halted == set(recoveries)
 
 
 def test_a_server_that_keeps_ending_is_not_started_at_once(sample: list[Observation]) -> None:

@@ -126,7 +126,7 @@ def test_require_lossless_keeps_the_hosts_and_recovers_only_with_a_proof(region:
         region.terminate(first)
         region.terminate(second)
         wait_for_log_line(survivor, "halted: .*ensemble.require_lossless forbids", region, LONG_TIMEOUT_SECONDS)
-        reseed = survivor.zkboot("reseed", "--yes")
+        reseed = survivor.zkboot("reseed", "--confirm", zk.plan.cluster, timeout=LONG_TIMEOUT_SECONDS)
         assert reseed.returncode == 0, reseed
         zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
         assert zk.leader().zkboot("backup").returncode == 0

@@ -10,7 +10,7 @@ from zkboot.loop import pause
 LONG_SECONDS = 200.0  # several timeouts of a hook
 
 
-@pytest.fixture(params=(3, 5))
+@pytest.fixture(params=(3, pytest.param(5, marks=pytest.mark.slow)))
 def nodes(request: pytest.FixtureRequest, directed: Director) -> list[Node]:
     """The members of a healthy group that replaces instances. The leader is the first."""
     members = leader_last(directed.grow(request.param), directed)[::-1]

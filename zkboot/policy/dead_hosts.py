@@ -29,10 +29,10 @@ def release_or_keep_dead_hosts(view: ClusterView, decision: Decision) -> Decisio
         return decision
     decision = decision._replace(pausable=True)
     if view.quorum is None:
-        afterwards = view_after_termination(view)
-        if view.observation.limits.require_lossless and afterwards.majority_is_lost and not recovers_by_itself(afterwards):
+        obstacle = why_termination_would_not_help(view)
+        if obstacle and view.observation.limits.require_lossless:
             return keep_dead_hosts(view, decision, "ensemble.require_lossless is set")
-        if obstacle := why_termination_would_not_help(view, afterwards):
+        if obstacle:
             return decision._replace(
                 reason=f"{decision.reason}; {describe_dead_hosts(view)}, but a replacement does not help yet: {obstacle}"
             )
@@ -99,13 +99,14 @@ def view_after_termination(view: ClusterView) -> ClusterView:
     )
 
 
-def why_termination_would_not_help(view: ClusterView, afterwards: ClusterView) -> str:
+def why_termination_would_not_help(view: ClusterView) -> str:
     """Return why the ensemble would still be down after the dead hosts and their disks are gone, or "" if it would recover."""
     assert view.group is not None
     for instance_id in view.surviving_instances:
         instance = view.group.instances.get(instance_id)
         if instance is not None and instance.state in ("stopping", "stopped", "unknown"):
             return f"the state of {instance_id} in EC2 is {instance.state}"
+    afterwards = view_after_termination(view)
     for instance_id in majority_lost.instances_without_valid_report(afterwards):
         # A joining node reports its disk only when its seed is gone.
         if instance_id not in view.reports or view.reports[instance_id].holds is not ReportedState.JOINING:

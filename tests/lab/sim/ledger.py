@@ -43,6 +43,7 @@ class Ledger:
         self._number = 0
         self._served = 0  # the last generation that has acknowledged a write
         self._restoring = 0  # the generation in which an operator restores a backup
+        self._required: dict[int, set[int]] = {}  # by generation: the writes that ensemble.require_lossless demands
 
     def broken(self, text: str) -> None:
         if text not in self.found:
@@ -71,6 +72,8 @@ class Ledger:
             self._served = identity.generation
             self._expect_accepted(leader.files)
             self._expect_sessions_ended(leader.files)
+            if lost := sorted(self._required.get(identity.generation, set()) - client_writes(leader.files.log or [])):
+                self.broken(f"generation {identity.generation} lacks writes, despite ensemble.require_lossless: {lost[:5]}")
 
     def _expect_accepted(self, files: Files) -> None:
         if files.zxid < self.seen_zxid:
@@ -144,8 +147,8 @@ class Ledger:
             held |= self._sim.backups.restorable_writes(new.source, self._sim.nodes[new.seed].backups.asked_at)
         if new.state is GenerationState.RESEEDING:
             held |= self._sim.backups.streamed()
-        if self._sim.settings.ensemble.require_lossless and (lost := sorted(self.promised - held)):
-            self.broken(f"generation {new.generation} lacks writes, despite ensemble.require_lossless: {lost[:5]}")
+        if self._sim.settings.ensemble.require_lossless:
+            self._required[new.generation] = self.promised | self._required.get(old.generation, set())
         self._excuse_all_but(held)
         if new.state is GenerationState.CREATING:
             self.excused |= {w.number for w in self.acknowledged.values() if w.generation not in old.created}
