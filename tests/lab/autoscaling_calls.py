@@ -55,6 +55,7 @@ def patch_moto_autoscaling(controller: AutoScaling) -> Iterator[None]:
     def activities(response: AutoScalingResponse) -> ActionResult:
         name = response._get_param("AutoScalingGroupName")
         matching = [activity for activity in controller.activities if name in (None, activity["AutoScalingGroupName"])]
+        matching = [activity for activity in matching if f":{response.region}:" in activity["AutoScalingGroupARN"]]
         start, size = int(response._get_param("NextToken") or 0), response._get_int_param("MaxRecords") or 100
         more = str(start + size) if len(matching) > start + size else None
         return ActionResult({"Activities": matching[start : start + size], "NextToken": more})

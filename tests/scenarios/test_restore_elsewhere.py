@@ -31,7 +31,7 @@ from zkboot.backup.manifest import VERIFIED_SUFFIX
 from zkboot.restore import first_record
 from zkboot.zookeeper.data.session_reset import EPOCHS_PER_GENERATION
 
-LOST = r"halted: cluster zk has no record, .*`zkboot restore --adopt-cluster-id` on one node: it continues from the newest backup"
+LOST = r"halted: cluster zk has no record, .*`zkboot restore --adopt-cluster-id --of \w+`"
 
 
 def elsewhere(region: Region, **options: Any) -> Group:

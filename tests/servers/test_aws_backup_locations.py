@@ -92,11 +92,11 @@ def test_hidden_backups_and_copies_are_traces(found: AwsNode) -> None:
         and leftover_backups.describe_leftover_backups(backup_locations.open_cluster_buckets(settings), settings) == ""
     )
     second.put(key, b"")
-    assert f"add `--from s3://{VAULT_BUCKET}/backups/zk/traces/`" in leftover_backups.describe_leftover_backups(
+    assert f"backup data under s3://{VAULT_BUCKET}/backups/zk/traces/" in leftover_backups.describe_leftover_backups(
         backup_locations.open_cluster_buckets(settings), settings
     )
     second.delete(key)
-    assert f"add `--from s3://{VAULT_BUCKET}/backups/zk/traces/ --as-of TIME`" in leftover_backups.describe_leftover_backups(
+    assert f"--from s3://{VAULT_BUCKET}/backups/zk/traces/ --as-of TIME`" in leftover_backups.suggest_restore_command(
         backup_locations.open_cluster_buckets(settings), settings
     )
     first.put(key, b"")

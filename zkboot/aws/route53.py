@@ -46,7 +46,10 @@ class Route53MemberNames(DnsRecords):
         return f"; {name} now leads to {', '.join(sorted(serving_addresses.values()))}"
 
     def resolves_to(self, address: str) -> bool:
-        return any(address in record_set.addresses for record_set in self._list_member_record_sets())
+        return address in self.list_addresses()
+
+    def list_addresses(self) -> set[str]:
+        return {address for record_set in self._list_member_record_sets() for address in record_set.addresses}
 
     def _list_member_record_sets(self) -> dict[RecordSet, Any]:
         """Return the record sets of the cluster's name and the servers' names, each with its form in Route 53's API.

@@ -28,6 +28,11 @@ class MovedMarker(NamedTuple):
     successor_cluster_id: str  # the cluster in which the data continues; "" if the marker cannot be read
     last_common_zxid: int  # the last transaction that both clusters have; 0 if that is unknown
     reason: MoveReason = MoveReason.MOVE
+    stated: bool = False  # an operator has stated the reason; otherwise zkboot may have inferred it from the stream
+
+    @property
+    def is_stated_rehearsal(self) -> bool:
+        return self.stated and self.reason is MoveReason.REHEARSAL
 
     def __str__(self) -> str:
         if self.reason is MoveReason.REHEARSAL:
@@ -38,7 +43,12 @@ class MovedMarker(NamedTuple):
 
 def write_marker(repository: "BackupRepository", cluster_id: str, marker: MovedMarker) -> None:
     """Write the moved marker of a cluster. After a move, the successor's own marker is deleted. Raises UnknownFact."""
-    document = {"zxid": hex(marker.last_common_zxid), "to": marker.successor_cluster_id, "why": marker.reason}
+    document = {
+        "zxid": hex(marker.last_common_zxid),
+        "to": marker.successor_cluster_id,
+        "why": marker.reason,
+        "stated": marker.stated,
+    }
     repository.store.put(repository.object_key(cluster_id, MOVED_SUFFIX), versioned_json.dump(document, SCHEMA).encode())
     if marker.reason is not MoveReason.REHEARSAL and read_marker(repository, marker.successor_cluster_id) is not None:
         repository.store.delete(repository.object_key(marker.successor_cluster_id, MOVED_SUFFIX))
@@ -55,7 +65,10 @@ def read_marker(repository: "BackupRepository", cluster_id: str) -> MovedMarker 
             return None
         fields = versioned_json.parse_or_empty(body, SCHEMA)
         return MovedMarker(
-            escape_unprintable(fields["to"])[:40], int(fields["zxid"], 16), MoveReason(fields.get("why", MoveReason.MOVE))
+            escape_unprintable(fields["to"])[:40],
+            int(fields["zxid"], 16),
+            MoveReason(fields.get("why", MoveReason.MOVE)),
+            fields.get("stated") is True,
         )
     except (DamagedData, ValueError, LookupError, TypeError):
         return MovedMarker("", 0)

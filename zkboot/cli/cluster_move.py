@@ -3,7 +3,10 @@
 from argparse import Namespace
 from collections.abc import Callable
 
+from zkboot.backup import moved_marker
+from zkboot.backup.repository import BackupRepository
 from zkboot.backup.restore_source import parse_restore_source
+from zkboot.cli import restore_purpose
 from zkboot.cli.backup_selection import source_cluster_id
 from zkboot.cli.command_support import (
     build_world,
@@ -12,14 +15,17 @@ from zkboot.cli.command_support import (
     open_backup_buckets,
     report_nothing_done_on_signal,
 )
-from zkboot.errors import EXIT_DONE, UnknownFact, remaining_work_on_signal
+from zkboot.cli.request_handler import ConfirmationNeeded
+from zkboot.errors import EXIT_DONE, UnknownFact, UsageError, remaining_work_on_signal
 from zkboot.loop.cycle import plan_cycle
 from zkboot.model import ClusterRecord, GenerationState
 from zkboot.operator import preconditions
 from zkboot.operator.preconditions import CommandRefused
 from zkboot.record import store as records
+from zkboot.remote.request import ConfirmationQuestion
 from zkboot.restore import active_cluster
 from zkboot.restore.plans import RestorePlan
+from zkboot.restore.source_selection import read_own_cluster_id
 from zkboot.settings.keys import Settings
 from zkboot.stream.buckets import BackupBuckets
 from zkboot.world import World
@@ -57,12 +63,111 @@ def mark_other_clusters_as_moved(options: Namespace, settings: Settings) -> int:
         f"restores nothing. It marks cluster {names} as moved, which then raises an alarm and no longer heals a lost majority. "
         f"The clients stay in this cluster, {record.cluster_id}"
     )
+    own_markers, _ = active_cluster.read_moved_markers(buckets.repositories, record.cluster_id)
+    if any(marker.is_stated_rehearsal for marker in own_markers.values()):
+        effect += f". WARNING: this cluster is a rehearsal, and lacks all that was written in cluster {names} since its restore"
     if options.dry_run:
         log(f"without --dry-run, this command {effect}")
         return EXIT_DONE
     confirm_with_cluster_name(options, settings, effect)
     _write_moved_markers(node_world, buckets, record, competitors, log)
     return EXIT_DONE
+
+
+def choose_source_cluster_id(options: Namespace, repository: BackupRepository) -> str | None:
+    """Like `source_cluster_id`, but `--from` needs no `--of` if an operator has marked all clusters there except one."""
+    if options.place is not None and options.of is None and not options.name:
+        return active_cluster.find_only_active_cluster_id(repository) or source_cluster_id(options, repository)
+    return source_cluster_id(options, repository)
+
+
+def settle_purpose(
+    options: Namespace, node_world: World, repository: BackupRepository, settings: Settings, restore_plan: RestorePlan
+) -> RestorePlan:
+    """Ask what the restore is for, if that matters and no flag says it. The answer sets its flag in `options`.
+
+    Return the plan with the words on which cluster will be marked. Raises UsageError, CommandRefused, UnknownFact.
+    """
+    own_id = read_own_cluster_id(node_world, settings) or ""
+    source_id = _find_competitor(restore_plan, own_id, settings)
+    if source_id and not any((options.rehearsal, _takes_clients(options), options.confirm, options.dry_run)):
+        _ask_for_purpose(options, f"takes the data of another cluster named {settings.cluster}, {source_id}")
+        refuse_accidental_restore(options, node_world, settings)
+    if options.rehearsal:
+        _require_safe_rehearsal(options, repository, settings, own_id, source_id)
+    if not source_id:
+        return restore_plan
+    warnings = [restore_plan.warning]
+    if marker := moved_marker.read_marker(repository, source_id):
+        warnings.append(f"Cluster {source_id} is not the active one ({marker})")
+    own_marker = moved_marker.read_marker(repository, own_id) if own_id else None
+    is_move_back = own_marker is not None and own_marker.reason is not moved_marker.MoveReason.REHEARSAL
+    if is_move_back and not options.rehearsal and not options.planned_move:
+        warnings.append(f"Without --planned-move, nothing checks that {repository.location} has that cluster's last writes")
+    if options.rehearsal:
+        purpose = f"This is a rehearsal: nothing changes for cluster {source_id}"
+    elif _takes_clients(options):
+        purpose = f"This is NO rehearsal: cluster {source_id} is marked as moved, and no longer heals a lost majority"
+    else:
+        purpose = "Add --rehearsal or --clients-stay-here to say which of the two clusters is the active one"
+    return restore_plan._replace(
+        warning=". ".join(filter(None, warnings)), advice=". ".join(filter(None, (restore_plan.advice, purpose)))
+    )
+
+
+def _takes_clients(options: Namespace) -> bool:
+    return bool(options.clients_stay_here or options.planned_move)
+
+
+def _find_competitor(restore_plan: RestorePlan, own_id: str, settings: Settings) -> str | None:
+    source = parse_restore_source(restore_plan.source)
+    return active_cluster.find_competing_cluster_id(source, restore_plan.manifest, own_id, settings)
+
+
+def _ask_for_purpose(options: Namespace, effect: str) -> None:
+    operator = getattr(options, "operator", None)
+    if operator is None:
+        options.rehearsal = restore_purpose.ask_for_purpose(effect) == "--rehearsal"
+        options.clients_stay_here = not options.rehearsal
+    elif operator.agreed:
+        # An older zkboot on the operator's machine has taken the question for a confirmation.
+        raise UsageError(restore_purpose.PURPOSE_MISSING, restore_purpose.PURPOSE_ADVICE)
+    else:
+        raise ConfirmationNeeded(ConfirmationQuestion(effect, restore_purpose.PURPOSE_QUESTION))
+
+
+def _require_safe_rehearsal(
+    options: Namespace, repository: BackupRepository, settings: Settings, own_id: str, source_id: str | None
+) -> str:
+    """Return the id of the source. Refuse a rehearsal that would replace the data of production, as with the wrong region."""
+    if any(key.startswith("backup.") for key in options.set):
+        raise UsageError("a rehearsal needs the cluster's own buckets for its marker:", "use --from instead of --set backup.…")
+    if source_id is None:
+        raise CommandRefused(
+            f"a rehearsal needs the data of another cluster named {settings.cluster}: nothing was done",
+            "check that --region names the region of the rehearsal. To see what a restore would do, use --dry-run",
+        )
+    if own_id and active_cluster.may_be_production(open_backup_buckets(settings), own_id, repository, source_id):
+        raise CommandRefused(
+            f"this cluster, {own_id}, counts as active, and a rehearsal would replace its data: nothing was done",
+            "check that --region names the region of the rehearsal; see docs/rehearsals-and-moves.md#which-cluster-is-active",
+        )
+    return source_id
+
+
+def mark_rehearsal_before_restore(
+    options: Namespace, repository: BackupRepository, settings: Settings, restore_plan: RestorePlan, own_id: str
+) -> None:
+    """Write the marker by which each member knows that this is a rehearsal, even if the command is interrupted.
+
+    The checks are repeated, because this cluster may have become the active one while the question was open.
+    """
+    source_id = _require_safe_rehearsal(options, repository, settings, own_id, _find_competitor(restore_plan, own_id, settings))
+    try:
+        active_cluster.mark_rehearsal(open_backup_buckets(settings), own_id, source_id, restore_plan.last_zxid)
+    except UnknownFact as error:
+        problem = f"nothing was restored, because this cluster cannot be marked as a rehearsal: {error.problem}"
+        raise UnknownFact(problem, error.next_step or "run the command again") from error
 
 
 def refuse_accidental_restore(options: Namespace, node_world: World, settings: Settings) -> None:
@@ -80,7 +185,10 @@ def refuse_accidental_restore(options: Namespace, node_world: World, settings: S
         or observation.record.intent
     ):
         return
-    if serving := preconditions.explain_why_ensemble_may_serve(observation, observation.record):
+    serving = preconditions.explain_why_ensemble_may_serve(observation, observation.record)
+    if serving and active_cluster.is_stated_rehearsal(open_backup_buckets(settings), observation.record.cluster_id):
+        raise CommandRefused(f"{serving}: nothing was done", "that is a rehearsal; to replace its data, add --replace-live")
+    if serving:
         raise CommandRefused(
             f"{serving}: nothing was done",
             "if it has been restored already, `zkboot restore --clients-stay-here` keeps its data and marks the other cluster. "
@@ -104,11 +212,14 @@ def mark_inactive_cluster_after_restore(
         record, _ = records.read_record(node_world.store, settings.cluster) or (None, "")
         if record is None:
             raise UnknownFact("the record is missing")
-        source_id = active_cluster.find_competing_cluster_id(
-            parse_restore_source(restore_plan.source), restore_plan.manifest, record.cluster_id, settings
-        )
+        source_id = _find_competitor(restore_plan, record.cluster_id, settings)
+        if options.rehearsal:
+            # The node caches the marker, which raises its alarm.
+            node_world.backups.describe_move(record.cluster_id)
+            log(f"this cluster is marked as a rehearsal; nothing has changed for cluster {source_id}")
+            return
         with remaining_work_on_signal(unfinished):
-            if source_id and (options.clients_stay_here or options.planned_move):
+            if source_id and _takes_clients(options):
                 _write_moved_markers(node_world, buckets, record, {source_id: restore_plan.last_zxid}, log)
             elif source_id:
                 _announce_move_once_source_state_is_known(node_world, buckets, settings, record, source_id, log)
@@ -147,7 +258,10 @@ def _announce_move_once_source_state_is_known(
     )
     while True:
         try:
-            node_world.backups.write_move_marker(record, buckets.primary.list_objects().listed_at, log)
+            now = buckets.primary.list_objects().listed_at
+            active_cluster.mark_inactive_cluster(buckets, settings, record, now, log, keep_rehearsal=False)
+            if not node_world.backups.describe_move(record.cluster_id):
+                log(f"cluster {source_id} is marked as moved, because its stream has stopped and the command has no --rehearsal")
             return
         except UnknownFact as error:
             if isinstance(error, active_cluster.NoEvidence) or node_world.clock.monotonic() >= deadline:

@@ -4,18 +4,21 @@ import json
 import sys
 import time
 from argparse import Namespace
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, nullcontext
 from functools import partial
 from uuid import uuid4
 
 from zkboot.aws.s3_store import S3Store
+from zkboot.cli import restore_purpose
 from zkboot.cli.command import MemberExecution, SsmDocument
 from zkboot.cli.command_hints import make_hint_rewriter
 from zkboot.cli.command_support import confirm_with_cluster_name, load_command_settings, report_nothing_done_on_signal
-from zkboot.errors import EXIT_DONE, UnknownFact, UsageError, ZkbootError
+from zkboot.errors import EXIT_DONE, EndedBySignal, UnknownFact, UsageError, ZkbootError
 from zkboot.loop import cycle_log
 from zkboot.record import store as records
-from zkboot.remote import member_selection, run_command
+from zkboot.record.json_format import INTENT_COMMANDS
+from zkboot.remote import member_selection, rollout_wait, run_command
 from zkboot.remote.cluster_facts import ClusterFacts, GroupInstance, add_launch_details, gather_facts_for_command
 from zkboot.remote.command_progress import ProgressReader
 from zkboot.remote.instance_problems import find_instance_problems
@@ -25,6 +28,9 @@ from zkboot.settings.keys import Settings
 from zkboot.text import escape_unprintable, quote_for_shell
 
 MAX_MEMBERS_TRIED = 3
+BOOT_WAIT_SECONDS = 300.0
+
+MemberAnswer = tuple[int, ConfirmationQuestion | None]  # the exit code, and the question if the member has one
 
 
 def run_command_on_member(options: Namespace, argv: list[str], member_execution: MemberExecution) -> int:
@@ -38,6 +44,8 @@ def run_command_on_member(options: Namespace, argv: list[str], member_execution:
         facts = gather_facts_for_command(
             settings, choose_member=options.instance is None, record_required=member_execution.document is not SsmDocument.LOOK
         )
+        if options.command == "restore" and options.place is not None and options.instance is None:
+            facts = _wait_for_new_stack(settings, facts, log)
         clock_skew = facts.now - time.time()
         for failure in facts.failed_calls:
             log(f"going on, although this is unknown: {failure}")
@@ -48,7 +56,7 @@ def run_command_on_member(options: Namespace, argv: list[str], member_execution:
         caller = run_command.fetch_caller_arn(settings)
     generation = facts.record.generation if facts.record else 0
 
-    def run_on(member: GroupInstance, plan: str = "", before: str = "") -> tuple[int, str]:
+    def run_on(member: GroupInstance, plan: str = "", before: str = "") -> MemberAnswer:
         if member.metrics and "Version" not in member.metrics:
             raise RequestUndeliverable(IMAGE_TOO_OLD_MESSAGE.format(member.id))
         now = time.time() + clock_skew
@@ -68,25 +76,56 @@ def run_command_on_member(options: Namespace, argv: list[str], member_execution:
 
     member = members[0]
     try:
-        member, (exit_code, question_json) = _try_members_in_order(
-            members, run_on, member_execution.document is SsmDocument.LOOK, log
-        )
-        if not question_json:
+        member, (exit_code, question) = _try_members_in_order(members, run_on, member_execution.document is SsmDocument.LOOK, log)
+        if question and question.plan == restore_purpose.PURPOSE_QUESTION:
+            argv.append(restore_purpose.ask_for_purpose(escape_unprintable(question.effect)))
+            exit_code, question = run_on(member)
+        if question is None:
             return exit_code
-        question = ConfirmationQuestion(**json.loads(question_json.splitlines()[0]))
         effect = f"on {member.id} {question.effect}"
         if options.confirm or not sys.stdin.isatty():
             log(f"`zkboot {options.command}` {effect}")
         confirm_with_cluster_name(options, settings, effect)
-        return run_on(member, question.plan, question.before)[0]
+        with _add_cancel_advice_to_signal(options) if facts.record else nullcontext():
+            return run_on(member, question.plan, question.before)[0]
     except RequestUndeliverable as error:
         manual_advice = f"log in to {member.id} and type: sudo zkboot {' '.join(map(quote_for_shell, argv))}"
         raise RequestUndeliverable(f"nothing was done, because {error}", manual_advice) from error
 
 
+def _wait_for_new_stack(settings: Settings, facts: ClusterFacts, log: Callable[[str], None]) -> ClusterFacts:
+    """Wait until each instance of a new stack has written its report, and return the facts of that moment.
+
+    `terraform apply` ends before the instances have booted. After the time limit, the command's own checks name what is missing.
+    """
+    deadline = time.monotonic() + BOOT_WAIT_SECONDS
+    while facts.desired and all(member.is_launching for member in facts.members) and time.monotonic() < deadline:
+        booting = {member.id for member in facts.members} - records.list_reports(S3Store(settings), settings.cluster).keys()
+        if facts.members and not booting:
+            break
+        log(f"waiting for the boot of {', '.join(sorted(booting)) or 'the first instance'}")
+        time.sleep(rollout_wait.POLL_INTERVAL_SECONDS)
+        facts = gather_facts_for_command(settings, choose_member=True, record_required=True)
+    return facts
+
+
+@contextmanager
+def _add_cancel_advice_to_signal(options: Namespace) -> Iterator[None]:
+    """Ctrl-C ends only the wait on this machine. Say how to cancel a confirmed command that replaces the ensemble's data."""
+    try:
+        yield
+    except EndedBySignal as ended:
+        if options.command in INTENT_COMMANDS and getattr(options, "path", None) is None:
+            ended.remaining_work += (
+                ". Ctrl-C does not cancel it, and `zkboot status` shows it only once the members begin to stop. From then until "
+                f"the new generation begins, `zkboot {options.command} --abort` cancels it"
+            )
+        raise
+
+
 def _try_members_in_order(
-    members: list[GroupInstance], run_on: Callable[[GroupInstance], tuple[int, str]], read_only: bool, log: Callable[[str], None]
-) -> tuple[GroupInstance, tuple[int, str]]:
+    members: list[GroupInstance], run_on: Callable[[GroupInstance], MemberAnswer], read_only: bool, log: Callable[[str], None]
+) -> tuple[GroupInstance, MemberAnswer]:
     """Run the command on one member after the other, and return the first member that answers, with its result.
 
     After a member that may have received the command, no other member is tried, unless the command is `read_only`. If no member
@@ -113,12 +152,12 @@ def _drop_lines_already_shown(answer: CommandResult, shown: list[str]) -> Comman
     return answer._replace(output="".join(line for line in lines if escape_unprintable(line.rstrip("\n")) not in shown))
 
 
-def _print_answer(answer: CommandResult, rewrite: Callable[[str], str]) -> str:
-    """Print the member's output and errors. Return the member's confirmation question as JSON, or "" if there is none."""
+def _print_answer(answer: CommandResult, rewrite: Callable[[str], str]) -> ConfirmationQuestion | None:
+    """Print the member's output and errors. Return the member's confirmation question, if there is one."""
     errors, _, question = answer.errors.partition(QUESTION_PREFIX) if answer.exit_code == EXIT_DONE else (answer.errors, "", "")
     print(rewrite(answer.output), end="", flush=True)
     sys.stderr.write(rewrite(errors))
-    return question
+    return ConfirmationQuestion(**json.loads(question.splitlines()[0])) if question else None
 
 
 def strip_routing_options(argv: list[str]) -> list[str]:

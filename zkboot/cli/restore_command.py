@@ -1,6 +1,7 @@
 """`zkboot restore`: the restore of the whole cluster, of one subtree (--path), or into a local folder (--to)."""
 
 from argparse import Namespace
+from functools import partial
 from typing import TYPE_CHECKING
 
 from zkboot.cli.backup_options import (
@@ -11,7 +12,7 @@ from zkboot.cli.backup_options import (
     LATEST_OPTION,
     OF_OPTION,
 )
-from zkboot.cli.backup_selection import open_cluster_backups, open_selected_repository, source_cluster_id
+from zkboot.cli.backup_selection import open_cluster_backups, open_selected_repository
 from zkboot.cli.command import HelpGroup, MemberExecution, SsmDocument, command, mutually_exclusive, option
 from zkboot.cli.command_support import (
     add_advice_to_damage_errors,
@@ -37,15 +38,22 @@ if TYPE_CHECKING:
 
 @command(
     HelpGroup.BACKUPS,
-    "zkboot restore --before 2026-11-22T10:47:00Z",
+    "zkboot restore --path /configs/app --before '10m ago' --cluster orders\n"
+    "zkboot restore --before 2026-11-22T10:47:00Z --replace-live --cluster orders\n"
+    "zkboot restore --from s3://orders-copies/backups/orders/ --rehearsal --cluster orders --region eu-central-1",
     mutually_exclusive(BACKUP_NAME_ARGUMENT, LATEST_OPTION, BEFORE_OPTION),
     option("--adopt-cluster-id", "allow a backup of another cluster; --from allows such a backup too"),
     FROM_OPTION,
     AS_OF_OPTION,
     OF_OPTION,
-    option("--planned-move", "confirm that the old cluster was scaled to zero and has not run since; its sessions are then kept"),
+    option("--rehearsal", "the other cluster of this name stays the active one: it is not marked, and keeps its DNS records"),
     option(
-        "--clients-stay-here", "mark the old cluster as moved, even if it still runs; by itself, this option restores nothing"
+        "--clients-stay-here",
+        "this cluster becomes the active one, and the other is marked as moved; by itself, this option restores nothing",
+    ),
+    option(
+        "--planned-move",
+        "like --clients-stay-here, after the other cluster was scaled to zero: check that the restore brings its every write",
     ),
     option("--path PATH", "restore only this znode and everything below it, while the ensemble keeps serving"),
     option("--delete-newer", "with --path: also delete the znodes that were created after the restore point"),
@@ -63,7 +71,7 @@ if TYPE_CHECKING:
     on_member=MemberExecution(
         SsmDocument.RESCUE,
         "--latest --before --adopt-cluster-id --from --as-of --of --path --delete-newer --reuse-numbers --dry-run --confirm"
-        " --planned-move --clients-stay-here --replace-live --abort",
+        " --rehearsal --planned-move --clients-stay-here --replace-live --abort",
         applies_to=lambda options: options.to is None,
     ),
 )
@@ -81,9 +89,9 @@ def restore(options: Namespace) -> int:
     cluster is created from the backup. If no cluster of this name has existed here, the cluster gets a new id, and you must give
     --from or --adopt-cluster-id.
 
-    After a restore from another cluster of the same name, that old cluster is marked as moved if its stream has stopped. If the
-    old cluster runs, or may run, only --clients-stay-here marks it. You can also give that option later, by itself or with --of.
-    The command then restores nothing and stops no server.
+    A restore from another cluster of the same name needs --rehearsal or --clients-stay-here, or else it asks which one you mean.
+    Only with --confirm it does not ask: the other cluster is then marked as moved if its stream has stopped. You can also give
+    --clients-stay-here later, by itself or with --of. The command then restores nothing and stops no server.
 
     With --path, no server stops. The command shows how the znode and everything below it have changed since the restore point,
     asks you to confirm, and writes the differences into the ensemble. If a client changes one of these znodes meanwhile, the
@@ -91,12 +99,12 @@ def restore(options: Namespace) -> int:
     written stay if the command stops.
     """
     from zkboot.cli import cluster_move, recovery_prompt
+    from zkboot.loop.cycle import run_cycle
     from zkboot.restore import planning
     from zkboot.restore.restore_point_parser import parse_restore_point
     from zkboot.stream.point_in_time import RestorePoint
 
-    if options.clients_stay_here and (options.to is not None or options.path is not None or options.abort):
-        raise UsageError("--clients-stay-here does not work with --to, --path or --abort")
+    _refuse_contradictory_purpose(options)
     if options.to is not None:
         return _export_to_folder(options)
     settings = load_command_settings(options)
@@ -118,9 +126,10 @@ def restore(options: Namespace) -> int:
         _, repository = open_selected_repository(options)
         cluster_move.refuse_accidental_restore(options, build_world(settings), settings)
         request = plans.RestoreRequest(
-            options.name, before, adopt, end, source_cluster_id(options, repository), options.planned_move
+            options.name, before, adopt, end, cluster_move.choose_source_cluster_id(options, repository), options.planned_move
         )
         restore_plan = planning.plan_restore(build_world(settings), repository, settings, request, make_logger(options))
+        restore_plan = cluster_move.settle_purpose(options, build_world(settings), repository, settings, restore_plan)
         effect = recovery_prompt.describe_restore_effect(
             options, build_world(settings), open_backup_buckets(settings).primary, settings, restore_plan
         )
@@ -129,16 +138,34 @@ def restore(options: Namespace) -> int:
         return EXIT_DONE
     pinned_zxid = None if options.name else restore_plan.last_zxid  # a backup's name fixes the restore point already
     confirm_with_cluster_name(
-        options, settings, effect, f"{restore_plan.manifest.cluster_id} {restore_plan.last_zxid}", pinned_zxid
+        options,
+        settings,
+        effect,
+        f"{restore_plan.manifest.cluster_id} {restore_plan.last_zxid} {restore_plan.last_stop_proved}",
+        pinned_zxid,
     )
 
     def restore_and_settle(node_world: "World", own_settings: Settings, log: "CycleLogger") -> int:
-        exit_code = execution.execute_restore_plan(node_world, own_settings, log, restore_plan, options.replace_live)
+        mark_rehearsal = partial(cluster_move.mark_rehearsal_before_restore, options, repository, own_settings, restore_plan)
+        exit_code = execution.execute_restore_plan(
+            node_world, own_settings, log, restore_plan, options.replace_live, mark_rehearsal if options.rehearsal else None
+        )
         if exit_code == EXIT_DONE:
             cluster_move.mark_inactive_cluster_after_restore(options, node_world, own_settings, restore_plan)
+            # A cluster that had a marker until now has left the DNS records alone.
+            if own_settings.dns.name:
+                log(run_cycle(node_world, own_settings, log))
         return exit_code
 
     return start_generation_and_back_up(options, restore_and_settle, restore_plan.success_message)
+
+
+def _refuse_contradictory_purpose(options: Namespace) -> None:
+    if options.rehearsal and (options.clients_stay_here or options.planned_move):
+        raise UsageError("--rehearsal does not work with --clients-stay-here or --planned-move, which mark the other cluster")
+    if (options.rehearsal or options.clients_stay_here) and (options.to is not None or options.path is not None or options.abort):
+        flag = "--rehearsal" if options.rehearsal else "--clients-stay-here"
+        raise UsageError(f"{flag} does not work with --to, --path or --abort")
 
 
 def _export_to_folder(options: Namespace) -> int:

@@ -10,20 +10,27 @@ from zkboot.policy.terms import SOURCE_ACCEPTED_DATA_LOSS
 
 def halt_for_lost_record(view: ClusterView) -> Decision:
     """Halt because the cluster has no record although traces of it exist, and list the operator's choices."""
+    observation = view.observation
+    problem = f"cluster {observation.cluster} has no record, but there is {describe_former_cluster_traces(view)}"
+    restore_command = observation.copy_restore_advice
+    # With a command, the only trace is the backups: no cluster of this name is known to have run here.
+    if restore_command and len(list_former_cluster_traces(view)) == 1:
+        return make_halt_decision(
+            f"{problem}. This is expected in a new region, because zkboot never creates a cluster over existing data "
+            "(an empty cluster needs another backup.prefix). To continue from these backups:",
+            f"run {restore_command}",
+        )
     deleted = "If that cluster was deleted on purpose, delete the parameter too: a new, empty cluster then begins. Else the"
     opening = deleted if is_only_ssm_marker_left(view) else "The"
     choices = [f"put the record back: {advise_listing_record_versions(view)}"]
     if newest_instance := find_instance_with_newest_data(view):
         choices.append(f"if the bucket has no version of it, `zkboot reseed` on {newest_instance} continues from the newest disk")
-    choices.append(
-        "if only backups are left, or this is a new region, run `zkboot restore --adopt-cluster-id` on one node: "
-        "it continues from the newest backup"
-    )
+    restore_command = restore_command or "`zkboot restore --adopt-cluster-id` on one node: it continues from the newest backup"
+    choices.append(f"if only backups are left, or this is a new region, run {restore_command}")
     if adoption := advise_adoption(view, "if "):
         choices.append(adoption)
     return make_halt_decision(
-        f"cluster {view.observation.cluster} has no record, but there is {describe_former_cluster_traces(view)}. "
-        f"{opening} record is lost, and zkboot never creates a cluster over existing data. An operator must choose:",
+        f"{problem}. {opening} record is lost, and zkboot never creates a cluster over existing data. An operator must choose:",
         *choices,
     )
 

@@ -1,14 +1,15 @@
 """Decides which of two clusters is the active one, after one was restored from the other.
 
-The inactive cluster gets a moved marker. It then raises an alarm, and never reseeds or restores automatically. A cluster that
-runs, or may run, gets a marker from another cluster only if the operator says so.
+The inactive cluster gets a moved marker. It then raises an alarm, never reseeds or restores automatically, and leaves the active
+cluster's DNS records alone. The operator states which cluster that is. Only for a script that does not, zkboot infers it.
 
-| the source of the restore | which cluster gets the marker |
-|---|---|
-| its stream has stopped | the source: the restore is a move |
-| its stream goes on | the restored cluster: the restore is a rehearsal |
-| its stream is off, or cannot be read | neither |
-| the operator says that the clients stay in the restored cluster | the source |
+| the operator's flag | the source's stream | which cluster gets the marker |
+|---|---|---|
+| `--rehearsal` | does not matter | the restored cluster, before the restore begins |
+| `--clients-stay-here`, `--planned-move` | does not matter | the source, once the restored cluster serves |
+| none | has stopped | the source |
+| none | goes on | the restored cluster |
+| none | is off, or cannot be read | neither |
 
 A move back follows the same rules. A cluster with another name, such as staging, leaves no marker.
 """
@@ -77,16 +78,61 @@ def _open_repository(buckets: BackupBuckets, settings: Settings, location: Backu
     ) or backup_locations.open_read_only_repository(settings, location)
 
 
+def is_stated_inactive(repository: BackupRepository, cluster_id: str) -> bool:
+    """Whether an operator has said that the cluster is a rehearsal or has moved. Raises UnknownFact."""
+    marker = moved_marker.read_marker(repository, cluster_id)
+    return marker is not None and marker.stated
+
+
+def find_only_active_cluster_id(repository: BackupRepository) -> str | None:
+    """Return the one cluster with backups there of which no operator has said that it is inactive, if there is just one."""
+    candidates = [writer for writer in repository.manifests_by_cluster_id() if not is_stated_inactive(repository, writer)]
+    return candidates[0] if len(candidates) == 1 else None
+
+
+def read_own_markers(buckets: BackupBuckets, own_id: str) -> list[MovedMarker]:
+    """Return this cluster's moved markers. Raises UnknownFact if there is none, and a bucket does not answer."""
+    markers, read_error = read_moved_markers(buckets.repositories, own_id)
+    if read_error and not markers:
+        raise read_error
+    return list(markers.values())
+
+
+def is_stated_rehearsal(buckets: BackupBuckets, own_id: str) -> bool:
+    """Whether this cluster was restored with `--rehearsal`, and has not become the active one since. Raises UnknownFact."""
+    return any(marker.is_stated_rehearsal for marker in read_own_markers(buckets, own_id))
+
+
+def may_be_production(buckets: BackupBuckets, own_id: str, source_repository: BackupRepository, source_id: str) -> bool:
+    """Whether this cluster has no marker, and either shares the source's bucket or has succeeded the source. Raises UnknownFact.
+
+    A new stack that may only read the source's backups has an empty cluster, to which neither applies.
+    """
+    if read_own_markers(buckets, own_id):
+        return False
+    markers = (moved_marker.read_marker(repository, source_id) for repository in (source_repository, *buckets.repositories))
+    return own_id in source_repository.manifests_by_cluster_id() or any(
+        marker and marker.successor_cluster_id == own_id for marker in markers
+    )
+
+
+def mark_rehearsal(buckets: BackupBuckets, own_id: str, source_id: str, zxid: int) -> None:
+    """Mark this cluster as a rehearsal in all its buckets. Raises UnknownFact."""
+    for repository in buckets.repositories:
+        moved_marker.write_marker(repository, own_id, MovedMarker(source_id, zxid, MoveReason.REHEARSAL, stated=True))
+
+
 def mark_inactive_cluster(
-    buckets: BackupBuckets, settings: Settings, record: ClusterRecord, now: float, log: LogCallback
+    buckets: BackupBuckets, settings: Settings, record: ClusterRecord, now: float, log: LogCallback, keep_rehearsal: bool = True
 ) -> None:
     """Mark the inactive cluster after a restore, as far as the source's stream shows which cluster that is.
 
-    See `BackupsApi.write_move_marker`.
+    See `BackupsApi.write_move_marker`. A stated rehearsal stays one, unless the caller knows that this restore has no
+    `--rehearsal`, and clears `keep_rehearsal`.
     """
     try:
         source = find_source_cluster(buckets, settings, record)
-        if source is None:
+        if source is None or (keep_rehearsal and is_stated_rehearsal(buckets, record.cluster_id)):
             return
         assert record.origin is not None
         own_id = record.cluster_id
@@ -95,7 +141,8 @@ def mark_inactive_cluster(
             buckets.write_moved_marker(own_id, MovedMarker(source.cluster_id, zxid, MoveReason.REHEARSAL), log)
             if not _has_moved_to(source, own_id):  # `--clients-stay-here` may have run meanwhile, and it wins
                 return
-        buckets.write_moved_marker(source.cluster_id, MovedMarker(own_id, zxid), log)
+        stated = _has_moved_to(source, own_id) and is_stated_inactive(source.repository, source.cluster_id)
+        buckets.write_moved_marker(source.cluster_id, MovedMarker(own_id, zxid, stated=stated), log)
     except (DamagedData, AccessDenied) as error:
         raise NoEvidence(error.problem) from error
 
@@ -182,7 +229,7 @@ def mark_competitors_moved(buckets: BackupBuckets, own_id: str, competitors: Map
     for repository in buckets.repositories:
         try:
             for cluster_id, zxid in competitors.items():
-                moved_marker.write_marker(repository, cluster_id, MovedMarker(own_id, zxid))
+                moved_marker.write_marker(repository, cluster_id, MovedMarker(own_id, zxid, stated=True))
         except UnknownFact as error:
             failures.append(f"the marks in {repository.location} are not up to date ({error.problem})")
     if failures:
@@ -219,6 +266,10 @@ def describe_moved_warning(buckets: BackupBuckets, cluster_id: str) -> str:
     if not markers:
         return ""
     repository, marker = list(markers.items())[-1]
+    if marker.is_stated_rehearsal:
+        command = f"`zkboot restore --from {repository.location} --of {marker.successor_cluster_id}`"
+        advice = f". For another rehearsal, or if that cluster is lost, {command} brings its newest data" if buckets.copy else ""
+        return f"this cluster is {marker}{advice}; see docs/rehearsals-and-moves.md#rehearse"
     stay_advice = (
         f"{format_clients_stay_command(marker.successor_cluster_id)}, which restores nothing, and marks the other cluster instead"
     )

@@ -4,10 +4,15 @@ If the cluster has a record, the restore is an intent, like the other commands o
 region or with a new bucket, `first_record` creates the cluster from the backup.
 """
 
+from collections.abc import Callable
+
 from zkboot.errors import EXIT_DONE, EXIT_FAILED
 from zkboot.loop.cycle import CycleLogger, CycleResult
 from zkboot.loop.cycle_commands import bootstrap_node
+from zkboot.loop.fact_gathering import observe_cluster
+from zkboot.loop.node_state import NodeState
 from zkboot.operator import forced_recovery
+from zkboot.operator.preconditions import require_record
 from zkboot.record import store as records
 from zkboot.restore import first_record
 from zkboot.restore.plans import RestorePlan
@@ -15,8 +20,15 @@ from zkboot.settings.loading import Settings
 from zkboot.world import World
 
 
-def execute_restore_plan(world: World, settings: Settings, log: CycleLogger, plan: RestorePlan, replace_live: bool) -> int:
-    """Restore the cluster as planned, and return the exit code.
+def execute_restore_plan(
+    world: World,
+    settings: Settings,
+    log: CycleLogger,
+    plan: RestorePlan,
+    replace_live: bool,
+    prepare: Callable[[str], None] | None = None,
+) -> int:
+    """Restore the cluster as planned, and return the exit code. `prepare` is first called with this cluster's id.
 
     Raises CommandRefused before anything was changed, and Halted if members do not stop in time. The caller marks the inactive
     cluster, makes the new generation's first backup, and then prints `plan.success_message`.
@@ -28,9 +40,11 @@ def execute_restore_plan(world: World, settings: Settings, log: CycleLogger, pla
         log(cycle)
 
     if plan.cluster_has_record:
+        if prepare:
+            prepare(require_record(observe_cluster(world, settings, NodeState(world))).cluster_id)
         exit_code = forced_recovery.start_new_generation(world, settings, log_and_remember, "restore", replace_live, plan.source)
     else:
-        first_record.create_record_for_restore(world, settings, plan.source, plan.lossless)
+        first_record.create_record_for_restore(world, settings, plan.source, plan.lossless, prepare)
         exit_code = bootstrap_node(world, settings, log_and_remember)
     if exit_code != EXIT_DONE:
         return exit_code

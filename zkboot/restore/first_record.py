@@ -5,6 +5,7 @@ here. Its stream is then a folder that no other ensemble writes to, and no resto
 """
 
 import uuid
+from collections.abc import Callable
 
 from zkboot.actions.seeding import MAX_UNSEEN_GENERATIONS, build_restore_record
 from zkboot.actions.state_writes import build_own_claim, write_own_report
@@ -32,11 +33,13 @@ from zkboot.steps import step
 from zkboot.world import World
 
 
-def create_record_for_restore(world: World, settings: Settings, source: str, lossless: bool = False) -> None:
+def create_record_for_restore(
+    world: World, settings: Settings, source: str, lossless: bool = False, prepare: Callable[[str], None] | None = None
+) -> None:
     """Write the cluster's first record here, with this node as the seed that restores the backup `source`.
 
     `lossless` says that the source provably has every acknowledged write. The record is written only if no live node has data of
-    the cluster. Raises CommandRefused before anything was changed.
+    the cluster. `prepare` is called with the cluster's id before that. Raises CommandRefused before anything was changed.
     """
     preconditions.require_not_paused(world, settings)
     observation = observe_cluster(world, settings, NodeState(world)).observation
@@ -72,6 +75,8 @@ def create_record_for_restore(world: World, settings: Settings, source: str, los
     )
     context = member_wakeup.build_action_context(world, settings, ObservedState(observation._replace(record=base_record), ""))
     record = build_restore_record(context._replace(decision=context.decision._replace(lossless=lossless)), backup, source)
+    if prepare:
+        prepare(record.cluster_id)
     with step("report joining"):
         write_own_report(world, settings, observation, ClusterView(observation), ReportedState.JOINING)
     try:

@@ -48,6 +48,12 @@ class NodeBackups:
     def describe_existing_backups(self) -> str:
         return leftover_backups.describe_leftover_backups(self._buckets, self._settings)
 
+    def suggest_restore_without_record(self) -> str:
+        try:
+            return leftover_backups.suggest_restore_command(self._buckets, self._settings)
+        except ZkbootError:
+            return ""
+
     def find_newest_restorable(self, cluster_id: str) -> BackupSummary | None:
         return find_newest_restorable(self._primary, cluster_id)
 
@@ -113,6 +119,9 @@ class NodeBackups:
             warning = active_cluster.describe_moved_warning(self._buckets, cluster_id)
             moved_marker.cache_warning(state_dir, warning)
         return warning
+
+    def has_moved_marker(self, cluster_id: str) -> bool:
+        return bool(self.describe_move(cluster_id) or active_cluster.read_own_markers(self._buckets, cluster_id))
 
     # A new generation
 
@@ -192,12 +201,18 @@ def find_newest_with_writes_after(repository: BackupRepository, cluster_id: str,
         if newest and newest.stream_read_error:
             raise UnknownFact(newest.stream_read_error)
         return None
-    with suppress(DamagedData, NoBackupBeforeRestorePoint):  # transactions that cannot be examined count as writes
-        chain = search.find_restore_chain(repository, LATEST, cluster_id)
-        spans = chain.stream.find_gapless_spans_between(zxid, newest.zxid)
-        if spans is not None and not any(record.changes_tree for record in chain.stream.read_records(spans)):
+    with suppress(DamagedData, NoBackupBeforeRestorePoint):
+        if not has_writes_after(search.find_restore_chain(repository, LATEST, cluster_id), zxid):
             return None
     return newest
+
+
+def has_writes_after(chain: RestoreChain, zxid: int) -> bool:
+    """Whether a transaction of the chain after `zxid` changes a znode. Transactions that cannot be examined count as writes."""
+    with suppress(DamagedData):
+        spans = chain.stream.find_gapless_spans_between(zxid, chain.last_zxid)
+        return spans is None or any(record.changes_tree for record in chain.stream.read_records(spans))
+    return True
 
 
 def _write_cached_backup(path: str, backup: BackupSummary) -> None:

@@ -15,7 +15,7 @@ class RestoreRequest(NamedTuple):
     allow_other_cluster: bool  # whether the backup of another cluster may be restored
     confirmed_end: RestorePoint = LATEST  # where the data ended when an operator confirmed the restore on another machine
     source_cluster_id: str | None = None  # the id of the cluster whose data is wanted
-    planned_move: bool = False  # the operator confirms that the source cluster was scaled to zero, and has not been started since
+    planned_move: bool = False  # the source cluster was scaled to zero, and the restore shall bring its every write
 
     @property
     def wants_latest(self) -> bool:
@@ -37,6 +37,7 @@ class RestorePlan(NamedTuple):
     warning: str = ""  # about the data of another cluster, or about newer data in the copy bucket
     advice: str = ""  # another command or flag that the operator may want instead
     lossless: bool = False  # whether this is a planned move that creates the cluster here, with every acknowledged write
+    last_stop_proved: bool = False  # the source cluster has stopped with this data, and has not run since
 
     @property
     def source_description(self) -> str:
@@ -65,6 +66,8 @@ class RestorePlan(NamedTuple):
         message = f"restored at {self.restore_point_description} from {self.source_description}"
         if self.lossless:
             message += "; nothing was lost"
+        elif self.last_stop_proved:
+            message += "; it has every write of that cluster"
         elif self.gap_reason:
             message += f"; nothing later was restored, because {self.gap_reason}"
         if self.warning:
@@ -84,5 +87,6 @@ class RestorePlan(NamedTuple):
                 f"from {self.source_description}"
             )
         gap = f"Nothing later can be restored, because {self.gap_reason}" if self.gap_reason else ""
-        lossless = "Nothing is lost, if that cluster has not been started since it was scaled to zero" if self.lossless else ""
-        return ". ".join(filter(None, (action, gap, self.warning, self.advice, lossless)))
+        proof = "That cluster has not run since, so this data has its every write" if self.last_stop_proved else ""
+        lossless = "Nothing is lost" if self.lossless else ""
+        return ". ".join(filter(None, (action, gap, self.warning, self.advice, proof, lossless)))

@@ -30,9 +30,14 @@ def write_shutdown_report(repository: BackupRepository, report: Report) -> None:
 def find_lossless_end_zxids(repository: BackupRepository, identity: ClusterIdentity) -> list[int]:
     """Return the zxids up to which a generation provably has every write that the cluster acknowledged, newest first.
 
-    There is no such zxid if the bucket shows a later generation. A copy bucket may lack a later generation, so the result counts
-    only if an operator confirms that the cluster has not run since. Raises UnknownFact.
+    A copy bucket may lack a later generation, so the result counts only if the cluster has not run since
+    (`zkboot.restore.planned_move`). Raises UnknownFact.
     """
+    return lossless_zxids_from_shutdown_reports(read_shutdown_reports(repository, identity))
+
+
+def read_shutdown_reports(repository: BackupRepository, identity: ClusterIdentity) -> list[Report]:
+    """Return a generation's shutdown reports, or none if the bucket shows a later generation. Raises UnknownFact."""
     store = repository.store
     prefix = repository.stream_prefix
     cluster_id = identity.cluster_id
@@ -49,6 +54,4 @@ def find_lossless_end_zxids(repository: BackupRepository, identity: ClusterIdent
         }
     except DamagedData:
         return []
-    return lossless_zxids_from_shutdown_reports(
-        [json_format.report_from_json(body, key) for key, body in bodies.items() if body is not None]
-    )
+    return [json_format.report_from_json(body, key) for key, body in bodies.items() if body is not None]
