@@ -15,6 +15,7 @@ class Notice(StrEnum):
 
     LOST_ACLS = "LostAcls"
     COPY_AHEAD = "CopyAhead"
+    RAISED_HEAP = "RaisedHeap"
 
 
 DEGRADING_NOTICES = (Notice.LOST_ACLS,)  # with one of these, the cluster is not healthy
