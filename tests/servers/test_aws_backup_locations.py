@@ -102,7 +102,7 @@ def test_hidden_backups_and_copies_are_traces(found: AwsNode) -> None:
     first.put(key, b"")
     first.delete(key)
     assert leftover_backups.describe_leftover_backups(backup_locations.open_cluster_buckets(settings), settings).startswith(
-        f"a deleted backup under s3://{BUCKET}/backups/zk/traces/ ("
+        f"a deleted backup under s3://{BUCKET}/backups/zk/traces/ and "
     )
     with found.region.deny("s3:ListBucketVersions"), pytest.raises(AccessDenied):
         leftover_backups.describe_leftover_backups(backup_locations.open_cluster_buckets(settings), settings)

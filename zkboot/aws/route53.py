@@ -30,7 +30,7 @@ class Route53MemberNames(DnsRecords):
         """
         zone = self._dns_settings.zone_id
         name = self._dns_settings.name
-        existing = self._list_member_record_sets()
+        existing = self.list_member_record_sets()
         edit = dns_names.plan_dns_changes(name, serving_addresses, member_ids, existing.keys())
         if not (edit.write or edit.delete):
             return ""
@@ -49,9 +49,9 @@ class Route53MemberNames(DnsRecords):
         return address in self.list_addresses()
 
     def list_addresses(self) -> set[str]:
-        return {address for record_set in self._list_member_record_sets() for address in record_set.addresses}
+        return {address for record_set in self.list_member_record_sets() for address in record_set.addresses}
 
-    def _list_member_record_sets(self) -> dict[RecordSet, Any]:
+    def list_member_record_sets(self) -> dict[RecordSet, Any]:
         """Return the record sets of the cluster's name and the servers' names, each with its form in Route 53's API.
 
         Route 53 cannot filter by prefix. It lists the records in the order of their names, from a start name on.

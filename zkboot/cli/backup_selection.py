@@ -36,7 +36,7 @@ def open_selected_repository(options: Namespace) -> tuple[Settings, "BackupRepos
         settings = _load_settings_for_location(options, location)
         return settings, backup_locations.open_read_only_repository(settings, location)
     settings = load_command_settings(options)
-    own_repository = _open_own_repository(options, settings)
+    own_repository = open_own_repository(options, settings)
     return settings, own_repository if as_of is None else backup_locations.open_read_only_repository(
         settings, own_repository.location._replace(as_of=as_of)
     )
@@ -123,7 +123,7 @@ def _load_settings_for_location(options: Namespace, location: BackupLocation) ->
     return load_command_settings(options)
 
 
-def _open_own_repository(options: Namespace, settings: Settings) -> "BackupRepository":
+def open_own_repository(options: Namespace, settings: Settings) -> "BackupRepository":
     primary, copy = open_backup_buckets(settings)
     if not getattr(options, "copies", False):
         return primary
