@@ -103,6 +103,7 @@ def settings() -> str:
     ):
         table[key]["refused"] = {name: {k: v for k, v in why._asdict().items() if v} for name, why in refused.items()}
     table[keys.EXTRA_PROPERTIES_KEY] |= {
+        "known": server_properties.list_known_properties(),
         "names": form(string_formats.PROPERTY_NAME),
         "values": form(string_formats.PROPERTY_VALUE),
     }

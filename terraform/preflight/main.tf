@@ -77,10 +77,11 @@ check "default_key" {
 
   # AWS's own key can have an ARN too, and a `check` cannot make the second look-up that would tell.
   assert {
-    condition = endswith(data.aws_ebs_default_kms_key.account.key_arn, "alias/aws/ebs") || data.aws_ebs_default_kms_key.account.key_arn == var.kms_key_arn
+    # With a key of its own, the stack encrypts every volume with that key.
+    condition = var.kms_key_arn != null || endswith(data.aws_ebs_default_kms_key.account.key_arn, "alias/aws/ebs")
     error_message = join(" ", [
       "The account's default key for EBS is ${data.aws_ebs_default_kms_key.account.key_arn}. If this is a customer managed key, no member",
-      "starts unless the role AWSServiceRoleForAutoScaling may use it. The grant is in docs/company.md, \"One image for several accounts\".",
+      "starts unless the role AWSServiceRoleForAutoScaling may use it. The grant is in docs/sharing-an-image.md.",
     ])
   }
 }

@@ -32,12 +32,13 @@ def account(stack: Stack, tmp_path: Path) -> Iterator[Account]:
             "observers": {"size": 2, "spot": True},
             "advice": False,
             "preflight": "${var.preflight}",
+            "kms_key_arn": "${var.key}",
         }
         account.use_module()
         (tmp_path / "main.tf").unlink()
         root = {
             "provider": {"aws": PROVIDER_SETTINGS},
-            "variable": {"preflight": {"default": None}},
+            "variable": {"preflight": {"default": None}, "key": {"default": None}},
             "module": {"zookeeper": module},
         }
         (tmp_path / "main.tf.json").write_text(json.dumps(root))
@@ -64,6 +65,9 @@ def test_the_plan_warns_of_the_account_and_a_refusal_is_only_a_warning(account: 
     assert "is 5," in vcpus and "--desired-value 8" in vcpus and "Free plan cannot launch m7i.large" in vcpus
     assert "default key for EBS is arn:" in key and "enable_dns_hostnames" in names
     assert account.refused() == []
+
+    own_key = account.client("kms").create_key()["KeyMetadata"]["Arn"]
+    assert warnings(account, "plan", PREFLIGHT, f"-var=key={own_key}") == [vcpus, names], "no volume uses the default key"
 
     without_the_look_ups(account)
     assert ["not authorized" in one for one in warnings(account, "plan", PREFLIGHT)] == [True] * 3

@@ -124,11 +124,12 @@ def _check_adoption_readiness(options: Namespace) -> int:
             f"AWS was not checked: when the stack exists, write {', '.join(placeholders)} and aws.group into {loaded.path}"
         )
     try:
-        settings = load_settings_with(settings_to_write)
+        settings = load_settings_with(former_settings.format_as_overrides(settings_to_write))
         if not obstacles:
             adoptions.dry_run_adoption(build_world(settings), settings, through)
     except ZkbootError as error:
-        obstacles.append(str(error))
+        # The values to add were checked as overrides, but nobody has typed them.
+        obstacles.append(str(error).replace("--set: ", ""))
     if options.json:
         print(
             json.dumps(

@@ -20,6 +20,7 @@ from zkboot.operator.preconditions import CommandRefused
 from zkboot.policy.terms import majority_of
 from zkboot.settings.keys import EXTRA_PROPERTIES_KEY, Settings
 from zkboot.settings.loading import DEFAULT_SETTINGS_PATH
+from zkboot.settings.suspicious_values import find_unknown_properties
 from zkboot.zookeeper.config import dynamic_config, zoo_cfg
 from zkboot.zookeeper.process import server_service
 from zkboot.zookeeper.protocol import client_session, ensemble_requests, four_letter_words
@@ -120,6 +121,7 @@ def _check_local_server(
         comparison.settings_to_add[f"{EXTRA_PROPERTIES_KEY}.fips-mode"] = (
             "false"  # else ZooKeeper 3.9 refuses SASL with passwords
         )
+    comparison.change_notices.extend(find_unknown_properties(completed_settings.zookeeper))
     if needed_files := start_checks.list_referenced_files(server_properties):
         comparison.change_notices.append(f"the instances that replace this machine need {', '.join(needed_files)} too")
     comparison.obstacles.extend(
@@ -195,10 +197,8 @@ def describe_settings_to_add(missing: Mapping[str, str], settings_path: str) -> 
         f"Add these lines to {settings_path}. They keep the old server's values; you may write"
         f" others:\n{former_settings.format_as_toml(missing)}"
     )
-    if any(name.startswith("zookeeper.") for name in missing):
-        text += (
-            f"\nIf Terraform makes the next instances, give the module these too:\n{former_settings.format_as_terraform(missing)}"
-        )
+    if argument := former_settings.format_as_terraform(missing):
+        text += f"\nIf Terraform makes the next instances, give the module these too:\n{argument}"
     return text
 
 

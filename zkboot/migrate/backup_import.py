@@ -23,6 +23,8 @@ from zkboot.model import ClusterIdentity
 from zkboot.record import store as records
 from zkboot.restore import drill
 from zkboot.settings.loading import Settings
+from zkboot.settings.sasl_properties import get_managed_jaas_path
+from zkboot.tls.sasl_users import read_user_passwords
 from zkboot.upkeep import backup_creation, lease, prune
 from zkboot.world import World
 from zkboot.zxids import epoch_of
@@ -40,7 +42,7 @@ def import_as_backup(
     with lease.hold_lease(world.store, settings.cluster, me.instance_id) as (held_lease, _):
         if held_lease.last_upload_key:
             repository.store.abort_unfinished(held_lease.last_upload_key)
-        with snapshot_conversion.convert_to_snapshot(settings, request, log) as converted:
+        with snapshot_conversion.convert_to_snapshot(settings, request, log, _read_sasl_users(world, settings, log)) as converted:
             backups = repository.list_backups()
             identity = _choose_foreign_identity(world, settings, converted.identity)
             name, written = backup_creation.upload_tarball(repository, settings, converted.file_set, backups, held_lease, log)
@@ -70,6 +72,17 @@ def import_as_backup(
                 prune.delete_backup(repository, name)
             raise
     return manifest
+
+
+def _read_sasl_users(world: World, settings: Settings, log: LogCallback) -> set[str] | None:
+    """Return the names in the SSM parameter, or None if the servers do not take their users from there, or it cannot be read."""
+    if not get_managed_jaas_path(settings):
+        return None
+    try:
+        return set(read_user_passwords(world.store, settings.cluster))
+    except UnknownFact as error:
+        log(f"WARNING: the SASL users in the ACLs are not checked: {error}")
+        return None
 
 
 def _choose_foreign_identity(world: World, settings: Settings, identity: ClusterIdentity | None) -> ClusterIdentity:

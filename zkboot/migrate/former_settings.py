@@ -5,14 +5,21 @@ that zkboot must make, or that the operator has set, are only listed.
 """
 
 import json
+import re
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
 from zkboot.migrate.required_settings import effective_server_properties, parse_system_properties
 from zkboot.settings import redaction, server_properties, sizing
-from zkboot.settings.keys import EXTRA_PROPERTIES_KEY, JVM_FLAGS_KEY, Settings
-from zkboot.settings.validation import collect_effective_values
+from zkboot.settings.keys import EXTRA_PROPERTIES_KEY, JVM_FLAGS_KEY, KEYS, Settings
+from zkboot.settings.string_formats import PROPERTY_NAME
+from zkboot.settings.validation import (
+    collect_effective_values,
+    find_extra_property_problems,
+    find_jvm_flag_problems,
+    find_key_problems,
+)
 from zkboot.zookeeper.config import dynamic_config, zoo_cfg
 
 SNAP_RETAIN_PROPERTY = "autopurge.snapRetainCount"
@@ -37,6 +44,8 @@ MEMBERSHIP_PROPERTIES = (
     "server.*",
 )
 TICK_TIME_SETTING = "zookeeper.tick_time"
+HEAP_SETTING = "zookeeper.heap"
+MAX_HEAP_FLAG_PATTERN = re.compile(r"-(?:Xmx|XX:MaxHeapSize=)([0-9]+[kKmMgGtT]?)")
 ADMIN_SERVER_PROPERTY = "admin.enableServer"
 COMPRESSION_PROPERTY = "snapshot.compression.method"  # the only checked property that the operator may choose
 IGNORED_IN_ZOO_CFG = frozenset(
@@ -84,6 +93,7 @@ def compare_settings(
     _compare_jvm_flags(comparison, flags, settings, is_explicit)
     _compare_numeric_limits(comparison, former_properties, live_conf, settings, is_explicit)
     _compare_other_properties(comparison, former_properties, settings, is_explicit)
+    _replace_refused_settings(comparison, settings)
     if "clientPort" in former_properties and "clientPortAddress" not in former_properties:
         comparison.change_notices.append(
             "the server listens only at its private IP address: clients on this machine cannot use localhost"
@@ -123,9 +133,8 @@ def _compare_jvm_flags(
     """Compare the JVM's other options. Tuning options are left out, because they depend on the version of Java."""
     zookeeper = settings.zookeeper
     former_properties = parse_system_properties(flags)
-    heaps = [flag.removeprefix("-Xmx") for flag in flags if flag.startswith("-Xmx")]
-    if heaps and not is_explicit("zookeeper.heap"):
-        comparison.settings_to_add["zookeeper.heap"] = f"{sizing.parse_jvm_size(heaps[-1]) // sizing.MIB}m"
+    if not is_explicit(HEAP_SETTING):
+        _compare_heap(comparison, flags)
     with suppress(KeyError, ValueError):  # Java ignores a value that is no number
         limit = int(former_properties["jute.maxbuffer"], 0)
         if limit != zookeeper.jute_maxbuffer:
@@ -137,7 +146,7 @@ def _compare_jvm_flags(
         if name.startswith(PRESERVED_FLAG_PREFIXES) and name not in new_properties
     ]
     if missing_flags:
-        comparison.settings_to_add[JVM_FLAGS_KEY] = json.dumps([*zookeeper.jvm_flags, *missing_flags])
+        comparison.settings_to_add[JVM_FLAGS_KEY] = _quote([*zookeeper.jvm_flags, *missing_flags])
     dropped_flags = [
         redaction.redact_text(flag)
         for flag in flags
@@ -147,6 +156,43 @@ def _compare_jvm_flags(
         comparison.change_notices.append(
             f"the JVM runs without {' '.join(dropped_flags)}: add what your monitoring needs to {JVM_FLAGS_KEY}"
         )
+
+
+def _compare_heap(comparison: SettingsComparison, flags: Sequence[str]) -> None:
+    """Compare the heap. The JVM takes the last option with a size, and a share of the memory only if there is no such option."""
+    sizes = [match[1] for flag in flags if (match := MAX_HEAP_FLAG_PATTERN.fullmatch(flag))]
+    shares = [flag for flag in flags if flag.startswith("-XX:MaxRAM")]
+    default = "half of the memory, and at most 8 GiB"
+    if sizes:
+        heap = comparison.settings_to_add[HEAP_SETTING] = f"{sizing.parse_jvm_size(sizes[-1]) // sizing.MIB}m"
+        comparison.change_notices.append(
+            f"on the instances that replace this machine, the heap is not {heap}, but {default}: see docs/sizing-and-cost.md"
+        )
+    elif shares:
+        comparison.change_notices.append(
+            f"the heap was set by {' '.join(shares)}, and is now {default}: {HEAP_SETTING} changes it"
+        )
+
+
+def _replace_refused_settings(comparison: SettingsComparison, settings: Settings) -> None:
+    """Take the lines that zkboot would refuse out of `settings_to_add`. A property becomes a JVM flag if that has its effect."""
+    to_add = comparison.settings_to_add
+    numbers = {name: int(value) for name, value in to_add.items() if name in KEYS and KEYS[name].type is int}
+    for setting, problem in find_key_problems(numbers, ""):
+        if to_add.pop(setting, None) is not None:
+            comparison.obstacles.append(f"the old value cannot be kept: {setting} {problem}. Write a value for this setting")
+    for setting, problem in find_extra_property_problems(apply_missing_settings(settings, to_add).zookeeper.extra, settings):
+        name = setting.removeprefix(f"{EXTRA_PROPERTIES_KEY}.")
+        flag = f"-Dzookeeper.{name}={to_add.pop(setting)}"
+        with_flag = settings._replace(zookeeper=settings.zookeeper._replace(jvm_flags=(flag,)))
+        if name.startswith("zookeeper.") or not PROPERTY_NAME.matches(name):
+            comparison.change_notices.append(
+                f"{redaction.redact_text(name)!r} is left out: ZooKeeper does not read it in zoo.cfg"
+            )
+        elif flag.isprintable() and not any(find_jvm_flag_problems(with_flag)):
+            to_add[JVM_FLAGS_KEY] = _quote([*apply_missing_settings(settings, to_add).zookeeper.jvm_flags, flag])
+        else:
+            comparison.obstacles.append(f"the old value cannot be kept: {setting} {problem}. Write a value for this setting")
 
 
 def _compare_numeric_limits(
@@ -206,7 +252,8 @@ def _compare_other_properties(
         ):
             continue
         if name == server_properties.FOUR_LETTER_WHITELIST_PROPERTY:
-            dropped_words = _split_comma_list(value) - _split_comma_list(new_value)
+            real_words = {"*", *server_properties.FOUR_LETTER_WORDS_PATTERN.split("|")}
+            dropped_words = (_split_comma_list(value) & real_words) - _split_comma_list(new_value)
             if dropped_words and "*" not in _split_comma_list(new_value):
                 _record_difference(
                     comparison, f"{EXTRA_PROPERTIES_KEY}.{name}", ", ".join(sorted(dropped_words)), new_value, is_explicit
@@ -262,8 +309,11 @@ def format_as_toml(missing: Mapping[str, str]) -> str:
 
 
 def format_as_terraform(missing: Mapping[str, str]) -> str:
-    """Return the values as the Terraform module's argument `settings`. Folders are left out, because the image has its own."""
-    missing = {name: value for name, value in missing.items() if name.startswith("zookeeper.")}
+    """Return the values as the Terraform module's argument `settings`.
+
+    The folders and the heap are left out, because new instances have their own. Returns "" if no value remains.
+    """
+    missing = {name: value for name, value in missing.items() if name.startswith("zookeeper.") and name != HEAP_SETTING}
     plain = [
         f"{name.partition('.')[2]} = {_format_redacted_value(name, value)}"
         for name, value in missing.items()
@@ -275,12 +325,24 @@ def format_as_terraform(missing: Mapping[str, str]) -> str:
         if name.startswith(f"{EXTRA_PROPERTIES_KEY}.")
     ]
     inner = [*plain, *([f"extra = {{ {', '.join(extra)} }}"] if extra else [])]
-    return f"settings = {{ zookeeper = {{ {', '.join(inner)} }} }}"
+    # In a string, Terraform reads ${ and %{ as the beginning of a template.
+    arguments = ", ".join(inner).replace("${", "$${").replace("%{", "%%{")
+    return f"settings = {{ zookeeper = {{ {arguments} }} }}" if inner else ""
+
+
+def format_as_overrides(missing: Mapping[str, str]) -> dict[str, str]:
+    """Return the values as for `--set`, which would read an unquoted property such as 0.5 as a number."""
+    return {name: value if name in KEYS else _quote(value) for name, value in missing.items()}
+
+
+def _quote(value: str | list[str]) -> str:
+    """Return a string or a list for TOML and Terraform, which both refuse JSON's escapes for characters beyond 16 bits."""
+    return json.dumps(value, ensure_ascii=not "".join(value).isprintable())
 
 
 def _format_redacted_value(setting: str, value: str) -> str:
     if setting == JVM_FLAGS_KEY:
-        return json.dumps(
+        return _quote(
             [
                 redaction.redact_text(flag).replace(redaction.REDACTED_PLACEHOLDER, PASSWORD_PLACEHOLDER)
                 for flag in json.loads(value)
@@ -288,7 +350,7 @@ def _format_redacted_value(setting: str, value: str) -> str:
         )
     if _is_secret(setting, value):
         return json.dumps(PASSWORD_PLACEHOLDER)
-    return value if value.isdecimal() and value == str(int(value)) else json.dumps(value)
+    return value if value.isdecimal() and value == str(int(value)) else _quote(value)
 
 
 def _is_secret(setting: str, *values: str) -> bool:

@@ -1,33 +1,37 @@
 """This module finds the settings that imported data needs, so that its clients can go on using the data. It does no I/O."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from typing import NamedTuple
 
 from zkboot.backup.sequence_verifier import has_extended_types
+from zkboot.migrate.unusable_acls import AclUsage
 from zkboot.settings.keys import Settings, Zookeeper
 from zkboot.settings.sasl_properties import JAAS_CONFIG_PROPERTY, SASL_PROVIDER_CLASS
 from zkboot.settings.sizing import MIB
 from zkboot.zookeeper.config import zoo_cfg
-from zkboot.zookeeper.file_formats.znode_tree import Znode, is_extended_type_owner, znode_kind_from_owner
+from zkboot.zookeeper.file_formats.znode_tree import OPEN_ACL, Znode, is_extended_type_owner, znode_kind_from_owner
 
-BUILT_IN_ACL_SCHEMES = ("world", "digest", "ip")  # every server knows these schemes
 SET_DATA_OVERHEAD_BYTES = 20  # the size of a setData request without its path and data
 
 
 class DataRequirements(NamedTuple):
     """What imported data requires, in sentences.
 
-    `setting_changes` must be made before the import. `warnings` are about what zkboot cannot check.
+    `setting_changes` must be made before the import. `warnings` are about ACLs that would lock clients out.
     """
 
     setting_changes: list[str]
     warnings: list[str]
 
 
-def find_data_requirements(tree: Iterable[tuple[str, Znode]], settings: Settings) -> DataRequirements:
+def find_data_requirements(
+    tree: Iterable[tuple[str, Znode]], settings: Settings, sasl_users: Collection[str] | None = None
+) -> DataRequirements:
+    """Return what the tree needs. `sasl_users` are the names that can log in with SASL, or None if they are not known."""
     ttl_path = ""
     largest = (0, "")  # the size of the largest setData request, and its path
-    schemes: dict[str, str] = {}  # an example path for each ACL scheme that is not built in
+    sasl_path = ""
+    acl_usage = AclUsage()
     unloadable_path = ""  # an ephemeral znode that a server with extendedTypesEnabled cannot load
     for path, znode in tree:
         if not ttl_path and znode.kind == "ttl":
@@ -38,10 +42,11 @@ def find_data_requirements(tree: Iterable[tuple[str, Znode]], settings: Settings
         ):
             unloadable_path = path
         largest = max(largest, (SET_DATA_OVERHEAD_BYTES + len(path.encode()) + len(znode.data or b""), path))
-        for acl in znode.acl:
-            if acl.scheme not in BUILT_IN_ACL_SCHEMES:
-                schemes.setdefault(acl.scheme, path)
-    requirements = DataRequirements([], [])
+        if znode.acl != OPEN_ACL:
+            acl_usage.add_znode(path, znode.acl)
+            if not sasl_path and any(acl.scheme == "sasl" for acl in znode.acl):
+                sasl_path = path
+    requirements = DataRequirements([], list(acl_usage.describe_unusable_entries(settings, sasl_users)))
     server_properties = effective_server_properties(settings.zookeeper)
     if ttl_path and not has_extended_types(settings):
         requirements.setting_changes.append(
@@ -58,7 +63,6 @@ def find_data_requirements(tree: Iterable[tuple[str, Znode]], settings: Settings
             f"{largest[1]!r} is too large to be written again: set zookeeper.jute_maxbuffer to the old servers' jute.maxbuffer,"
             f" or to {(largest[0] // MIB + 1) * MIB}"
         )
-    sasl_path = schemes.pop("sasl", "")
     has_sasl = settings.zookeeper.sasl == "on" or (
         JAAS_CONFIG_PROPERTY in server_properties and SASL_PROVIDER_CLASS in server_properties.values()
     )
@@ -67,11 +71,6 @@ def find_data_requirements(tree: Iterable[tuple[str, Znode]], settings: Settings
             f'ACLs, such as that of {sasl_path!r}, need SASL: set zookeeper.sasl = "on", and put the passwords into the SSM'
             f' parameter /zkboot/{settings.cluster}/sasl. For Kerberos, add "-D{JAAS_CONFIG_PROPERTY}=FILE" to'
             " zookeeper.jvm_flags in their place"
-        )
-    for scheme, path in schemes.items():
-        needed = "certificates with the old subjects" if scheme == "x509" else "the old servers' authProvider in zookeeper.extra"
-        requirements.warnings.append(
-            f"ACLs of the scheme {scheme!r}, such as that of {path!r}, need {needed}; or change these ACLs"
         )
     return requirements
 

@@ -6,7 +6,7 @@ compares the server's tree with the tree in the files.
 
 import os
 import shutil
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
 from typing import NamedTuple
 
@@ -48,7 +48,9 @@ class ConvertedSnapshot(NamedTuple):
 
 
 @contextmanager
-def convert_to_snapshot(settings: Settings, request: ImportRequest, log: LogCallback) -> Iterator[ConvertedSnapshot]:
+def convert_to_snapshot(
+    settings: Settings, request: ImportRequest, log: LogCallback, sasl_users: Collection[str] | None = None
+) -> Iterator[ConvertedSnapshot]:
     """Convert the files to a new snapshot, which is removed when the context ends.
 
     Raises DamagedData, NotEnoughDiskSpace, UnknownFact, ZkbootError with the reason why a server cannot load the files.
@@ -73,7 +75,7 @@ def convert_to_snapshot(settings: Settings, request: ImportRequest, log: LogCall
                 advice += f". {gap_detection.DATA_LOG_DIR_HINT}"
             raise DamagedData(f"{problem}; {last_transaction}. Nothing was done", advice) from None
         log(f"{request.path} {'may be incomplete' if warnings else 'shows no sign of a missing file'}; {last_transaction}")
-        requirements = required_settings.find_data_requirements(_iter_znodes(new_snapshot), settings)
+        requirements = required_settings.find_data_requirements(_iter_znodes(new_snapshot), settings, sasl_users)
         for warning in (*warnings, *requirements.warnings):
             log(f"WARNING: {warning}")
         if requirements.setting_changes:

@@ -3,9 +3,11 @@
 The quick check of each minute reads the settings, so this module imports nothing slow.
 """
 
+import re
 from collections.abc import Iterator
 
 from zkboot.settings.keys import Settings, Zookeeper
+from zkboot.settings.tls_properties import find_manual_tls_properties
 
 SASL_PROVIDER_CLASS = "org.apache.zookeeper.server.auth.SASLAuthenticationProvider"
 JAAS_CONFIG_PROPERTY = "java.security.auth.login.config"
@@ -52,8 +54,36 @@ def find_login_blockers(settings: Settings) -> Iterator[tuple[str, str]]:
             yield key, f'with sasl = "on", no login with a password works unless {name} is {needed}: remove it'
 
 
+def read_operator_jaas_section(zookeeper: Zookeeper) -> str | None:
+    """Return the section for clients in the operator's JAAS file: "" if the file lacks it, and None without a readable file."""
+    try:
+        with open(find_operator_jaas_path(zookeeper) or "", encoding="utf-8", errors="replace") as file:
+            text = file.read()
+    except OSError:
+        return None
+    section = re.search(rf'(?<![\w.-]){re.escape(get_jaas_section_name(zookeeper))}[\s"]*\{{[^}}]*', text)
+    return section[0] if section else ""
+
+
+def get_jaas_section_name(zookeeper: Zookeeper) -> str:
+    return get_configured_property(zookeeper, "sasl.serverconfig") or DEFAULT_JAAS_SECTION
+
+
+def has_operator_passwords(zookeeper: Zookeeper) -> bool:
+    """Whether clients log in with the passwords in the operator's JAAS file."""
+    section = read_operator_jaas_section(zookeeper) or ""
+    return "DigestLoginModule" in section and "Krb5" not in section
+
+
 def build_properties(settings: Settings) -> dict[str, str]:
-    """Return the zoo.cfg properties for SASL. With zkboot's JAAS file they turn off FIPS mode, which refuses password logins."""
-    if settings.zookeeper.sasl != "on":
+    """Return the zoo.cfg properties for SASL. For logins with passwords they turn off FIPS mode, which refuses such logins.
+
+    With the operator's JAAS file, the mode stays if the operator has set it, or has set up TLS, which the mode affects too.
+    """
+    zookeeper = settings.zookeeper
+    if zookeeper.sasl != "on":
         return {}
-    return {"authProvider.sasl": SASL_PROVIDER_CLASS} | ({"fips-mode": "false"} if get_managed_jaas_path(settings) else {})
+    turns_fips_off = get_managed_jaas_path(settings) or (
+        has_operator_passwords(zookeeper) and not any(find_manual_tls_properties(zookeeper))
+    )
+    return {"authProvider.sasl": SASL_PROVIDER_CLASS} | ({"fips-mode": "false"} if turns_fips_off else {})

@@ -1,8 +1,8 @@
 """The table of ZooKeeper's properties (3.9.7), and what zkboot does with each property.
 
 The check of `[zookeeper.extra]` and `zookeeper.jvm_flags`, Terraform's plan and the documentation all use this table. A property
-that is not in the table, such as one of your own Java class, is passed on unchecked. The quick check of each minute reads the
-table, so this module imports nothing slow.
+that is not in the table, such as one of your own Java class, is passed on with a warning. The quick check of each minute reads
+the table, so this module imports nothing slow.
 """
 
 import re
@@ -295,6 +295,11 @@ class DocumentationRow(NamedTuple):
     name: str
     treatment: str
     note: str
+
+
+def list_known_properties() -> list[str]:
+    """Return the names of all properties in the table. A name that ends with "*" stands for all names with that beginning."""
+    return [row.name for row in build_documentation_rows()]
 
 
 def build_documentation_rows() -> list[DocumentationRow]:

@@ -4,7 +4,6 @@ The quick check of each minute uses this module, so the module imports nothing s
 """
 
 import os
-import re
 from contextlib import suppress
 
 from zkboot import files
@@ -61,18 +60,18 @@ def _detect_unusable_jaas_file(settings: Settings) -> str:
     """
     zookeeper = settings.zookeeper
     path = sasl_properties.find_operator_jaas_path(zookeeper)
-    if zookeeper.sasl != "on" or not path or not os.path.isfile(path):
-        return ""
-    with open(path, encoding="utf-8", errors="replace") as file:
-        text = file.read()
-    section = sasl_properties.get_configured_property(zookeeper, "sasl.serverconfig") or sasl_properties.DEFAULT_JAAS_SECTION
-    if not re.search(rf"(?<![\w.-]){re.escape(section)}[\s\"]*\{{", text):
+    if zookeeper.sasl == "on" and sasl_properties.read_operator_jaas_section(zookeeper) == "":
+        section = sasl_properties.get_jaas_section_name(zookeeper)
         return f"no SASL login can work, because {path} has no section {section}; add that section to the file"
+    if not sasl_properties.has_operator_passwords(zookeeper):
+        return ""
     installed = tls_files.read_state(settings.node.conf_dir)
-    fips_is_off = (installed and installed.level) or sasl_properties.get_configured_property(
-        zookeeper, "fips-mode"
-    ).lower() == "false"
-    if "DigestLoginModule" in text and "Krb5" not in text and not fips_is_off:
+    fips_is_off = (
+        (installed and installed.level)
+        or "fips-mode" in sasl_properties.build_properties(settings)
+        or sasl_properties.get_configured_property(zookeeper, "fips-mode").lower() == "false"
+    )
+    if not fips_is_off:
         return (
             f"no SASL login can work, because ZooKeeper's FIPS mode refuses the passwords in {path};"
             ' set "fips-mode" = false in zookeeper.extra'

@@ -3,10 +3,15 @@
 from typing import NamedTuple
 
 from zkboot import files
+from zkboot.backup.verify import LogCallback
 from zkboot.errors import UnknownFact
 from zkboot.loop import quorum_discovery
+from zkboot.loop.lost_acls import read_lost_acls
 from zkboot.loop.server_health import try_health_probe
+from zkboot.loop.unknown_facts import read_or_unknown
 from zkboot.model import ClusterIdentity, ClusterRecord, Configuration, Disk, DiskData, DiskState, LocalNode, Quorum, Unknown
+from zkboot.model.acls import LostAcls
+from zkboot.policy.lost_acls import another_member_may_have_acls, describe_lost_acls
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
 from zkboot.world import World
@@ -30,6 +35,7 @@ class NodeFacts(NamedTuple):
     required_zxid: int
     is_sole_voter: bool
     due_by_volume: bool = False  # the backup is due only because the stream has grown long
+    is_last_resort: bool = False  # every other member has had its turn to make this backup
 
     @property
     def has_all_acknowledged_writes(self) -> bool:
@@ -80,6 +86,22 @@ def require_no_divergence(world: World, node: NodeFacts) -> None:
             f"server {node.quorum.leader}",
             'see "A drill failed, or a tree differs" in the manual. The leader makes a backup in any case',
         )
+
+
+def require_no_better_acls_elsewhere(world: World, node: NodeFacts, log: LogCallback) -> None:
+    """Raise UnknownFact if this node has lost ACLs that another member may have, so that the other member makes the backup.
+
+    Each member may lack other ACLs, and any backup is better than none. So the last member in turn only logs a warning.
+    """
+    lost = read_or_unknown(lambda: read_lost_acls(world, node.quorum))
+    may_defer = node.quorum is not None and bool(node.quorum.serving - {node.server_id}) and not node.is_last_resort
+    if isinstance(lost, Unknown) and may_defer:
+        raise UnknownFact(f"it is unknown whether this node has all ACLs: {lost.why}", "try again, or on another member")
+    if not isinstance(lost, LostAcls) or not lost.paths:
+        return
+    if may_defer and another_member_may_have_acls(lost, node.server_id):
+        raise UnknownFact(f"this node leaves the backup to another member: {describe_lost_acls(lost.paths)}")
+    log(f"WARNING: this backup may lack ACLs: {describe_lost_acls(lost.paths)}")
 
 
 def is_sole_voter(

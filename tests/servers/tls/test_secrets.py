@@ -92,7 +92,9 @@ def test_a_line_that_was_probably_meant_otherwise_is_named(tmp_path: Path, ssm: 
     ("text", "level", "extra", "problem"),
     [
         (PASSWORDS, TlsStage.TLS_ONLY, {}, ""),
-        (PASSWORDS, TlsStage.PLAIN, {}, "FIPS mode refuses the passwords"),
+        (PASSWORDS, TlsStage.PLAIN, {}, ""),
+        (PASSWORDS, TlsStage.PLAIN, {"fips-mode": True}, "FIPS mode refuses the passwords"),
+        (PASSWORDS + "QuorumServer { Krb5LoginModule; };", TlsStage.PLAIN, {"sslQuorum": True}, "FIPS mode refuses"),
         (PASSWORDS, TlsStage.PLAIN, {"fips-mode": False}, ""),
         (PASSWORDS.replace("Server", "QuorumServer"), TlsStage.TLS_ONLY, {}, "has no section Server"),
         (PASSWORDS.replace("Server", "Mine"), TlsStage.TLS_ONLY, {"sasl.serverconfig": "Mine"}, ""),

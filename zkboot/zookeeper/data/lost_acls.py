@@ -35,15 +35,10 @@ def find_paths_with_lost_acls(settings: Settings) -> tuple[str, ...]:
     node = settings.node
     max_record_bytes = sizing.compute_max_record_bytes(settings.zookeeper.jute_maxbuffer)
     with files.os_errors_as_unknown_fact():
-        snapshot_path = find_newest_finished_snapshot(node.data_dir)
-        if snapshot_path is None:
+        cached = _read_cache(node.run_dir)
+        search = _search_newest_snapshot(node.data_dir, SnapshotVerifier(max_record_bytes, node.run_dir), cached)
+        if search is None:
             return ()
-        search = cached = _read_cache(node.run_dir)
-        try:
-            if search is None or search.snapshot_fingerprint != file_fingerprint(snapshot_path):
-                search = _search_snapshot(snapshot_path, SnapshotVerifier(max_record_bytes, node.run_dir))
-        except DamagedData as damage:
-            raise UnknownFact(str(damage)) from damage
         if search.paths:
             search = _search_logs(search, f"{node.log_dir}/version-2", max_record_bytes)
     if search != cached:
@@ -62,13 +57,23 @@ def has_lost_acls(settings: Settings) -> bool:
     return False
 
 
-def _search_snapshot(path: str, verifier: SnapshotVerifier) -> _Search:
+def _search_newest_snapshot(data_dir: str, verifier: SnapshotVerifier, cached: _Search | None) -> _Search | None:
+    """Search the snapshot that a start or a backup would take. Return None if no snapshot is intact."""
+    newest_path = find_newest_finished_snapshot(data_dir)
+    if newest_path is None:
+        return None
+    fingerprint = file_fingerprint(newest_path)
+    if cached and cached.snapshot_fingerprint == fingerprint:
+        return cached
     from zkboot.zookeeper.data import acl_repair
 
-    fingerprint = file_fingerprint(path)
-    snapshot = verifier.verify(path)
-    paths = {*snapshot.paths_missing_acls, *acl_repair.find_paths_with_placeholder(path)}
-    return _Search(fingerprint, snapshot.fuzzy_end_zxid, snapshot.zxid, sorted(paths))
+    for _, path in reversed(data_files.list_data_files(f"{data_dir}/version-2", data_files.SNAPSHOT_PREFIX)):
+        with suppress(DamagedData):
+            if data_files.is_snapshot_finished(path):
+                snapshot = verifier.verify(path)
+                paths = {*snapshot.paths_missing_acls, *acl_repair.find_paths_with_placeholder(path)}
+                return _Search(fingerprint, snapshot.fuzzy_end_zxid, snapshot.zxid, sorted(paths))
+    return None
 
 
 def _search_logs(search: _Search, log_folder: str, max_record_bytes: int) -> _Search:
