@@ -35,9 +35,12 @@ def bootstrap(options: Namespace) -> int:
     timing.bootstrap_timeout, and the recovery timer then continues the work.
     """
     from zkboot.loop import cycle_commands
+    from zkboot.settings.suspicious_values import find_setting_warnings
 
     def run(world: "World", settings: Settings, log: "CycleLogger") -> int:
         make_logger(options)(f"zkboot {__version__} sets up this instance for cluster {settings.cluster}")
+        for warning in find_setting_warnings(settings.zookeeper):
+            make_logger(options)(f"WARNING: {warning}")
         return cycle_commands.bootstrap_node(world, settings, log)
 
     return run_loop_under_node_lock(options, run)

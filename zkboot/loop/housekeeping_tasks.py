@@ -10,6 +10,7 @@ from zkboot.actions.context import ActionContext
 from zkboot.actions.state_writes import report_membership_if_changed
 from zkboot.actions.terminated_instances import abandon_dead_launch_hooks, complete_dead_termination_hooks, delete_old_reports
 from zkboot.errors import UnknownFact
+from zkboot.loop.lifecycle_hooks import extend_hooks_of_dead_hosts
 from zkboot.loop.node_state import NodeState
 from zkboot.model import Action, Unknown
 from zkboot.policy.cluster_view import ClusterView
@@ -60,6 +61,11 @@ HOUSEKEEPING_TASKS = {
     "end the launch hooks of dead instances": HousekeepingTask(
         "Each node tells Auto Scaling to replace instances that were terminated during their launch.",
         lambda context: abandon_dead_launch_hooks(context.world, context.settings, context.view),
+        runs_when_unhealthy=True,
+    ),
+    "extend the termination hooks of dead hosts": HousekeepingTask(
+        "Each node tells Auto Scaling to go on waiting for the dead hosts that a pause or `ensemble.require_lossless` keeps.",
+        extend_hooks_of_dead_hosts,
         runs_when_unhealthy=True,
     ),
     "delete old reports": HousekeepingTask(

@@ -166,7 +166,7 @@ def _find_value_problem(key: Key, value: Any) -> str:
         if rule.low <= value <= rule.high and value != float("inf") and not 0 < value < rule.least:
             return ""
         low = rule.least or rule.low
-        bounds = f"at least {low:g}" if rule.high == float("inf") else f"from {low:g} to {rule.high:g}"
+        bounds = f"at least {low:.15g}" if rule.high == float("inf") else f"from {low:.15g} to {rule.high:.15g}"
         allowed = f"0 or {bounds}" if rule.least else bounds
         return f"must be {allowed}, not {value} ({rule.help})"
     if rule.form is not None:

@@ -22,7 +22,7 @@ from zkboot.migrate.snapshot_conversion import ImportRequest
 from zkboot.model import Configuration, Mode
 from zkboot.restore import datadir_export, drill
 from zkboot.zookeeper.data import acl_repair
-from zkboot.zookeeper.file_formats import data_files, snapshot_parser
+from zkboot.zookeeper.file_formats import data_files, snapshot_editor, snapshot_parser
 
 pytestmark = pytest.mark.slow
 
@@ -97,7 +97,7 @@ def without_newest_lists(path: Path, count: int) -> bytes:
         whole[snapshot_parser.HEADER_STRUCT.size : table]
         + snapshot_parser.INT.pack(len(kept))
         + b"".join(kept)
-        + whole[pieces.position : -acl_repair.MAX_TRAILER_BYTES]
+        + whole[pieces.position : -snapshot_editor.MAX_TRAILER_BYTES]
     )
 
 

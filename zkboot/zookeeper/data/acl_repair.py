@@ -18,35 +18,21 @@ A learner that gets the tree from its leader over the network has the same fault
 learner applies the transactions of that time in memory, and only then writes its first file. `lost_acls` finds that loss.
 """
 
-import os
 import sys
-import zlib
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
-from typing import BinaryIO, NamedTuple
+from typing import NamedTuple
 
-from zkboot import files
 from zkboot.errors import DamagedData
 from zkboot.zookeeper.data.snapshot_verifier import SnapshotVerifier
-from zkboot.zookeeper.file_formats import data_files, log_blocks, tree_summary, znode_tree
-from zkboot.zookeeper.file_formats.snapshot_parser import (
-    CHUNK_BYTES,
-    DIGEST_STRUCT,
-    END_OF_TREE,
-    HEADER_STRUCT,
-    INT,
-    LAST_ZXID_STRUCT,
-    LONG,
-    SEAL_STRUCT,
-    SESSION_BYTES,
-)
+from zkboot.zookeeper.file_formats import data_files, log_blocks, snapshot_editor, tree_summary, znode_tree
+from zkboot.zookeeper.file_formats.snapshot_parser import INT, LONG
 from zkboot.zookeeper.file_formats.transactions import SET_ACL, SET_DATA_TYPES, Acl, decode_effect, decode_header
 
 AclList = tuple[Acl, ...]
 
 LOST_ACL_PLACEHOLDER: AclList = (Acl(0, "digest", "zkboot:lost-acl"),)  # grants nothing, so only the super user can use the znode
 # Bytes at the end of a snapshot that hold all of its seals.
-MAX_TRAILER_BYTES = 3 * SEAL_STRUCT.size + DIGEST_STRUCT.size + LAST_ZXID_STRUCT.size
 
 
 # --- choosing a snapshot
@@ -104,12 +90,8 @@ def _missing_acls_error(snapshot: data_files.SnapshotInfo, paths: Collection[str
 
 def read_records_after(zxid: int, log_folder: str, max_record_bytes: int) -> Iterator[tuple[data_files.LogEntry, str]]:
     """Yield the records that a server replays after the snapshot with this zxid, each with the path of its log."""
-    log_files = data_files.list_data_files(log_folder, data_files.LOG_PREFIX)
-    first_log_zxid = max((log_file.zxid for log_file in log_files if log_file.zxid <= zxid), default=0)
-    for path in (log_file.path for log_file in log_files if log_file.zxid >= first_log_zxid and os.stat(log_file.path).st_size):
-        with open(path, "rb") as file:
-            for block in log_blocks.read_blocks(file, path, max_record_bytes):
-                yield from ((record, path) for record in block.slice_by_zxid(zxid).iter_records())
+    for block, path in log_blocks.read_blocks_after(zxid, log_folder, max_record_bytes):
+        yield from ((record, path) for record in block.iter_records())
 
 
 # --- completing a snapshot
@@ -126,13 +108,11 @@ def add_missing_acl_lists(
         return
     path = dict(data_files.list_data_files(snapshot_folder, data_files.SNAPSHOT_PREFIX))[snapshot.zxid]
     acl_lists = _reconstruct_missing_acl_lists(snapshot, path, log_folder, max_record_bytes)
-    with (
-        open(path, "rb") as old_file,
-        data_files.open_decompressed(old_file, path) as source,
-        files.replace_atomically(path, f"{os.path.dirname(snapshot_folder)}/completed") as new_file,
-        data_files.open_compressing_writer(new_file, path) as target,
-    ):
-        _copy_snapshot_adding_acl_lists(source, target, acl_lists, path)
+    table = _read_acl_table(path)
+    # The table's count leaves out the open ACL.
+    table_head = INT.pack(len(table.acls_by_id) - 1 + len(acl_lists))
+    table_head += b"".join(LONG.pack(acl_id) + encode_acl_list(acls) for acl_id, acls in acl_lists.items())
+    snapshot_editor.edit_snapshot(path, [snapshot_editor.Edit(table.acl_table_offset, INT.size, table_head)])
 
 
 def _reconstruct_missing_acl_lists(
@@ -165,37 +145,6 @@ def _reconstruct_missing_acl_lists(
             if not missing.paths:
                 break
     return acl_lists | {acl_id_by_path[znode]: LOST_ACL_PLACEHOLDER for znode in missing.paths}
-
-
-def _copy_snapshot_adding_acl_lists(source: BinaryIO, target: BinaryIO, acl_lists: Mapping[int, AclList], name: str) -> None:
-    """Copy a snapshot's content, with more ACL lists at the beginning of its table, and with new seals (its checksums)."""
-    head = source.read(HEADER_STRUCT.size + INT.size)
-    head += source.read(INT.unpack_from(head, HEADER_STRUCT.size)[0] * SESSION_BYTES)
-    count = source.read(INT.size)
-    new_head = head + INT.pack(INT.unpack(count)[0] + len(acl_lists))
-    new_head += b"".join(LONG.pack(acl_id) + encode_acl_list(acls) for acl_id, acls in acl_lists.items())
-    target.write(new_head)
-    old_checksum = zlib.adler32(head + count)
-    new_checksum = zlib.adler32(new_head)
-    tail = b""
-    while chunk := source.read(CHUNK_BYTES):
-        tail += chunk
-        body, tail = tail[:-MAX_TRAILER_BYTES], tail[-MAX_TRAILER_BYTES:]
-        target.write(body)
-        old_checksum = zlib.adler32(body, old_checksum)
-        new_checksum = zlib.adler32(body, new_checksum)
-    sealed = False
-    while tail:  # a snapshot has one to three seals, and each is recognised by the checksum of everything before it
-        old_seal = SEAL_STRUCT.pack(old_checksum, len(END_OF_TREE), END_OF_TREE)
-        sealed = tail.startswith(old_seal)
-        old_bytes = old_seal if sealed else tail[:1]
-        new_bytes = SEAL_STRUCT.pack(new_checksum, len(END_OF_TREE), END_OF_TREE) if sealed else old_bytes
-        target.write(new_bytes)
-        old_checksum = zlib.adler32(old_bytes, old_checksum)
-        new_checksum = zlib.adler32(new_bytes, new_checksum)
-        tail = tail[len(old_bytes) :]
-    if not sealed:
-        raise DamagedData(f"{name}: the snapshot no longer matches its seal, so its missing ACL lists were not added")
 
 
 def encode_acl_list(acls: AclList) -> bytes:

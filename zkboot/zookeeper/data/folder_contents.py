@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 from zkboot import files
 from zkboot.errors import DamagedData, UnknownFact
-from zkboot.zookeeper.data import acl_repair, suspect_snapshots
+from zkboot.zookeeper.data import acl_repair, orphan_repair, suspect_snapshots
 from zkboot.zookeeper.data.snapshot_verifier import SnapshotVerifier
 from zkboot.zookeeper.file_formats import data_files, log_blocks, txnlog
 from zkboot.zxids import counter_of, epoch_of
@@ -119,13 +119,14 @@ class DataFolderReader:
         return chosen
 
     def prepare_snapshots_for_start(self) -> FolderContents:
-        """Change the snapshots so that a server loads the result of `choose_contents_for_start`, with the right ACLs.
+        """Change the snapshots so that a server loads the result of `choose_contents_for_start`, with all znodes and ACLs.
 
         Returns these contents. Every server that zkboot starts needs this step first. Raises DamagedData, UnknownFact, OSError.
         """
         chosen = self.choose_contents_for_start()
         if chosen.snapshot and not chosen.damage:
             acl_repair.add_missing_acl_lists(chosen.snapshot, self.snapshot_folder, self.log_folder, self.max_record_bytes)
+            orphan_repair.remove_future_orphans(chosen.snapshot, self.snapshot_folder, self.log_folder, self.max_record_bytes)
             for path in chosen.excluded_snapshot_paths:
                 files.rename_durably(path, f"{self.snapshot_folder}/not-loaded.{os.path.basename(path)}")
         return chosen

@@ -36,7 +36,9 @@ def find_paths_with_lost_acls(settings: Settings) -> tuple[str, ...]:
     max_record_bytes = sizing.compute_max_record_bytes(settings.zookeeper.jute_maxbuffer)
     with files.os_errors_as_unknown_fact():
         cached = _read_cache(node.run_dir)
-        search = _search_newest_snapshot(node.data_dir, SnapshotVerifier(max_record_bytes, node.run_dir), cached)
+        # No server loads a snapshot because of this search, so a cached verification is enough.
+        verifier = SnapshotVerifier(max_record_bytes, node.run_dir, is_server_running=lambda: True)
+        search = _search_newest_snapshot(node.data_dir, verifier, cached)
         if search is None:
             return ()
         if search.paths:

@@ -57,12 +57,8 @@ class SessionsAndCounters:
         snapshot_path = dict(data_files.list_data_files(reader.snapshot_folder, data_files.SNAPSHOT_PREFIX))[snapshot_zxid]
         with open(snapshot_path, "rb") as raw_file, data_files.open_decompressed(raw_file, snapshot_path) as file:
             self._load_snapshot(znode_tree.SnapshotScanner(file, snapshot_path))
-        logs = data_files.list_data_files(reader.log_folder, data_files.LOG_PREFIX)
-        first_log_zxid = max((log.zxid for log in logs if log.zxid <= snapshot_zxid), default=0)
-        for path in (log.path for log in logs if log.zxid >= first_log_zxid and os.stat(log.path).st_size):
-            with open(path, "rb") as file:
-                for block in log_blocks.read_blocks(file, path, reader.max_record_bytes):
-                    self._apply_log_block(block.slice_by_zxid(snapshot_zxid))
+        for block, _ in log_blocks.read_blocks_after(snapshot_zxid, reader.log_folder, reader.max_record_bytes):
+            self._apply_log_block(block)
         if self._sessions_closed_without_paths:
             self.ephemeral_owners = {
                 path: owner for path, owner in self.ephemeral_owners.items() if owner not in self._sessions_closed_without_paths
