@@ -9,8 +9,10 @@ from typing import NamedTuple, Protocol
 
 from zkboot.model import BackupSummary, ClusterIdentity, ClusterRecord, GenerationOrigin, Group, LocalNode, Report
 from zkboot.node_protocols import (
+    NO_ACL_SEARCH,
     NO_DIAGNOSTICS,
     NO_TLS,
+    AclsApi,
     Clock,
     DiskApi,
     JoinDiagnostics,
@@ -150,6 +152,12 @@ class BackupsApi(Protocol):
     def publish_shutdown_report(self, report: Report) -> None:
         """Write the shutdown report and the log tail to both buckets, for a cluster in another region."""
 
+    def suggest_restore_without_record(self) -> str:
+        """Return the command that restores the active cluster's backups, for a halt message; "" if none is known."""
+
+    def has_moved_marker(self, cluster_id: str) -> bool:
+        """Whether the cluster has moved or is a rehearsal. Unlike `describe_move`, this raises UnknownFact."""
+
     def describe_move(self, cluster_id: str) -> str:
         """Describe in words where the cluster's data has moved. Return "" if this node has found no such marker in a bucket."""
 
@@ -187,6 +195,10 @@ class DnsRecords:
         """
         return ""
 
+    def list_addresses(self) -> set[str]:
+        """Return the addresses to which the records resolve."""
+        return set()
+
     def resolves_to(self, address: str) -> bool:
         """Whether one of the records resolves to this address."""
         return False
@@ -209,3 +221,4 @@ class World(NamedTuple):
     dns: DnsRecords = NO_DNS_RECORDS
     asked_to_leave: bool = False  # set by `zkboot leave`: this instance counts as terminating, whatever the metadata says
     diagnostics: JoinDiagnostics = NO_DIAGNOSTICS
+    acls: AclsApi = NO_ACL_SEARCH

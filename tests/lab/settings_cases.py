@@ -55,7 +55,7 @@ INVALID_VALUES: Mapping[str, tuple[Any, str]] = {
     "zookeeper.autopurge_retain": (1, "must be at least 3, not 1 (autopurge.snapRetainCount"),
     "zookeeper.autopurge_interval": (0.5, "must be a whole number, not 0.5"),
     "zookeeper.max_client_cnxns": (False, "must be a whole number, not false"),
-    "zookeeper.jute_maxbuffer": (1, "must be from 1024 to 2.14748e+09, not 1 (jute.maxbuffer"),
+    "zookeeper.jute_maxbuffer": (1, "must be from 1024 to 2147483647, not 1 (jute.maxbuffer"),
     "zookeeper.min_session_timeout": (90_000, "the shortest session timeout (90000 ms) is above the longest (40000 ms)"),
     "zookeeper.max_session_timeout": (100, "the shortest session timeout (4000 ms) is above the longest (100 ms)"),
     "zookeeper.heap": ("half", 'must be "" or a size for -Xmx such as "512m" or "2g", not "half"'),

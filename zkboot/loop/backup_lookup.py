@@ -14,6 +14,8 @@ from zkboot.world import World
 def add_backup_if_relevant(world: World, observation: Observation) -> Observation:
     """Add the best backup to the observation, if a backup can affect the decision and none was added before."""
     record = observation.record
+    if record is None and observation.quorum is None and not isinstance(observation.witnesses, Unknown) and observation.witnesses:
+        return observation._replace(copy_restore_advice=world.backups.suggest_restore_without_record())
     if observation.backup is not None or not isinstance(record, ClusterRecord) or not can_backup_affect_decision(observation):
         return observation
     observation = observation._replace(move_notice=world.backups.describe_move(record.cluster_id))

@@ -12,6 +12,7 @@ from typing import NamedTuple
 from zkboot.errors import UnknownFact
 from zkboot.host.log_hints import format_troubleshooting_hint
 from zkboot.loop.backup_lookup import add_backup_if_relevant
+from zkboot.loop.lost_acls import add_lost_acls
 from zkboot.loop.node_state import NodeState
 from zkboot.loop.quorum_discovery import addresses_of_terminated_members, candidate_addresses, find_quorum
 from zkboot.loop.report_reading import (
@@ -154,7 +155,7 @@ def observe_cluster(world: World, settings: Settings, node_state: NodeState) -> 
         observation = observation._replace(
             comparison=read_or_unknown(lambda: world.server.compare_with_leader(me.address, leader_address))
         )
-    return ObservedState(observation, etag, server_stats)
+    return ObservedState(add_lost_acls(world, observation), etag, server_stats)
 
 
 def read_record_or_unknown(world: World, settings: Settings) -> tuple[ClusterRecord | None | Unknown, str, float]:

@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from enum import StrEnum
 from typing import NamedTuple
 
+from zkboot.model.acls import LostAcls
 from zkboot.model.ensemble import Reconfiguration, TlsStage
 from zkboot.model.facts import (
     BackupSummary,
@@ -63,9 +64,12 @@ class Observation(NamedTuple):
     listed_in_dns: bool | Unknown = False  # a DNS record leads to this node; read only while it is terminating
     ssm_marker: str = ""  # the entry of `witnesses` that is in SSM
     asked_to_leave: bool = False  # this instance counts as terminating because of `zkboot leave`
-    copy_restore_advice: str = ""  # how to restore from the copy bucket, if it has the newest data; read only for a halt
+    copy_restore_advice: str = (
+        ""  # how to restore the copy bucket's newer data, or a cluster without a record; read only for a halt
+    )
     # The newest state in the copy bucket, if only that bucket has some writes. Read only if a new generation may lose writes.
     newer_backup_in_copy: BackupSummary | None | Unknown = None
+    lost_acls: LostAcls | None | Unknown = None  # read only while this node's server has the tree of a serving quorum
 
 
 class Action(StrEnum):

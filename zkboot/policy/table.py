@@ -22,6 +22,7 @@ from zkboot.policy import (
     damaged_disk,
     dead_hosts,
     joining,
+    lost_acls,
     majority_lost,
     member,
     no_quorum,
@@ -519,6 +520,10 @@ ROWS_BY_NUMBER = {row.number: row for row in ROWS}
 COMMON_RULES = {
     common_rules.halt_if_cluster_moved: (
         "If the cluster has moved, or if this cluster is a rehearsal, the node halts instead of a reseed or restore."
+    ),
+    lost_acls.contain_lost_acls: (
+        "A new member that has lost ACLs stays out of service while another member may have them, unless a voter is down. A "
+        "leader that cannot read an ACL restarts, if the other voters are a quorum. Otherwise lost ACLs only add a warning."
     ),
     common_rules.wait_if_paused: (
         "During a pause, the node waits instead of starting a server, changing the members or touching the data."

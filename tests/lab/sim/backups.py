@@ -201,6 +201,9 @@ class NodeBackups(node_backups.NodeBackups):
     def _all(self) -> Backups:
         return self._node.sim.backups
 
+    def suggest_restore_without_record(self) -> str:
+        return ""
+
     def describe_existing_backups(self) -> str:
         self._asked("list backups")
         return f"{len(self._all.made)} backups" if self._all.made else ""
