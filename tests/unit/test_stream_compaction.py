@@ -53,9 +53,8 @@ def test_every_moment_of_the_last_days_can_be_restored(ages: list[tuple[int, boo
     assert min(found, default=60) >= min(verified), "all since the newest verified backup is kept"
 
 
-def test_the_stream_of_a_former_cluster_ends_too() -> None:
-    assert outdated(7, []) == set()
-    assert outdated(7, [backup(0, 100, True)], cluster_id="former") == set(range(7, 60))
+def test_the_stream_of_another_cluster_never_expires() -> None:
+    assert outdated(7, [backup(0, 100, True), backup(0, 100, True, "other")], cluster_id="other") == set()
 
 
 class Killed(Exception):

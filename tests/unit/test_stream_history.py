@@ -228,13 +228,13 @@ def test_a_later_backup_of_what_was_left_out_also_wins_over_a_merged_stream() ->
     assert found_at(cluster, point_in_time.LATEST) == ([left_out], "")
 
 
-def test_a_zxid_behind_the_end_of_a_history_that_was_given_up_is_a_gap_only_within_its_epoch() -> None:
+def test_a_zxid_behind_the_end_of_a_history_that_was_given_up_is_a_gap() -> None:
     cluster, left_out = restored_to_the_seventh_of_ten()
     cluster.ship()
     zxids, gap = found_at(cluster, restore_point_parser.parse_restore_point(hex(left_out + 5)))
     assert zxids[-1] == left_out and hex(left_out + 4) in gap
     zxids, gap = found_at(cluster, restore_point_parser.parse_restore_point(hex((2 << 32) + 5)))
-    assert (zxids[-1], gap) == (left_out, "")
+    assert zxids[-1] == left_out and hex((2 << 32) + 4) in gap
 
 
 def test_the_earliest_backup_is_none_older_than_the_moment_needs_and_none_before_a_gap() -> None:

@@ -1,9 +1,10 @@
 """The repository gives access to the backups and the stream of one backup location. It is the only way into such a bucket."""
 
 import time
-from collections.abc import Callable, Container, Iterator
+from collections.abc import Callable, Container, Iterator, Mapping
 from contextlib import suppress
 from functools import cached_property
+from itertools import zip_longest
 
 from zkboot import parallel, versioned_json
 from zkboot.backup import catalogue
@@ -28,6 +29,7 @@ from zkboot.steps import step
 from zkboot.text import escape_unprintable
 
 IMPORT_MODE = "import"  # the mode of a backup that was made from another ensemble's files
+USUAL_BACKUP_SECONDS = 600.0  # most manifests are stored within this time after their backup began
 PARALLEL_READS = 8  # so many small objects are read at the same time
 OPPOSITE_MARKER_SUFFIX = {
     VERIFIED_SUFFIX: DAMAGED_SUFFIX,
@@ -51,6 +53,8 @@ class BackupRepository:
         self.location = location
         self.prefix = location.prefix
         self.stream_enabled = stream_enabled
+        # The segments that count as marked, for a command that has found them damaged and writes no markers.
+        self.unmarked_damaged_keys = frozenset[str]()
 
     @classmethod
     def from_settings(cls, store: ObjectStore, settings: Settings) -> "BackupRepository":
@@ -93,11 +97,25 @@ class BackupRepository:
             if key[suffix_start:] in OPPOSITE_MARKER_SUFFIX
             and key[:suffix_start] + OPPOSITE_MARKER_SUFFIX[key[suffix_start:]] in objects
         }
-        marker_keys = [key for key in objects if key[suffix_start:] == CURRENT_SUFFIX or key in contradicted]
+        marker_keys = [*contradicted, *self._find_possibly_copied_current_markers(objects)]
         stated_times = zip(marker_keys, parallel.map_in_threads(self._read_marker_time, marker_keys, PARALLEL_READS), strict=True)
         return ObjectListing(
             {**objects, **{key: original_write_time(objects[key], stated_at) for key, stated_at in stated_times}}, listed_at
         )
+
+    def _find_possibly_copied_current_markers(self, objects: Mapping[str, float]) -> Iterator[str]:
+        """Yield the keys of the markers `current` whose listed time may be that of a sync. A quiet cluster has many markers.
+
+        A marker has its original time if its manifest was stored soon after the backup, and the marker before the next backup.
+        """
+        entries = catalogue.catalogue_from_listing(ObjectListing(objects, 0.0), self.prefix).entries
+        for entry, next_entry in zip_longest(entries, entries[1:]):
+            if entry.confirmed_current_at is not None and (
+                next_entry is None
+                or entry.confirmed_current_at > next_entry.started_at
+                or (entry.manifest_written_at or 0.0) > entry.started_at + USUAL_BACKUP_SECONDS
+            ):
+                yield self.object_key(entry.name, CURRENT_SUFFIX)
 
     def _read_marker_time(self, key: str) -> float:
         try:

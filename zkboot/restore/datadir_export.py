@@ -69,6 +69,8 @@ def export_datadir(
     last_zxid = chain.last_zxid if chain else manifest.last
     gap = f". Nothing later is there, because {chain.gap_reason}" if chain and chain.gap_reason else ""
     log(f"{folder} is a dataDir up to transaction 0x{last_zxid:x}, from backup {manifest.name}{gap}")
+    if chain and chain.warning:
+        log(f"WARNING: {chain.warning}")
     if largest_record > DEFAULT_JUTE_MAXBUFFER_BYTES:
         log(
             f"its server and clients need -Djute.maxbuffer={(largest_record // MIB + 1) * MIB}, "

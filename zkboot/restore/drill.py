@@ -21,11 +21,12 @@ from zkboot.backup.verify import LogCallback, format_size_and_rate
 from zkboot.errors import DamagedData, UnknownFact, ZkbootError
 from zkboot.restore.file_writer import DataFileWriter, TargetFolders
 from zkboot.restore.scratch_server import InsufficientResources, ScratchServer, provision_scratch_server
-from zkboot.restore.stream_verifier import NO_STREAM, verify_stream
+from zkboot.restore.stream_verifier import NO_STREAM, StreamSize, verify_stream
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
 from zkboot.stream import search
 from zkboot.stream.point_in_time import LATEST, RestoreChain
+from zkboot.stream.replay import DamagedStream
 from zkboot.text import escape_unprintable, format_duration
 from zkboot.zookeeper.data import acl_repair, startup_digest_check
 from zkboot.zookeeper.data.session_reset import EPOCHS_PER_GENERATION
@@ -63,7 +64,7 @@ def run_drill(repository: BackupRepository, settings: Settings, manifest: Manife
 
     Raises DamagedData if the tarball is damaged, IncompatibleSettings, UnknownFact if memory or disk space are short, and
     ZkbootError if the server does not start or has other data. That may be the fault of this machine, so the backup stays valid.
-    It also stays valid after LostAcls and DigestMismatch.
+    It also stays valid after LostAcls and DigestMismatch, and if the stream after it is damaged or has a gap.
     """
     failure_file = f"{settings.node.state_dir}/{FAILURE_FILE}"
     try:
@@ -95,8 +96,19 @@ def _drill_with_stream_if_possible(
     chain = _find_chain_from_backup(repository, manifest)
     if chain is None:
         return _drill_once(repository, settings, manifest, node_name, log)
+    chain, stream_size = verify_stream(chain)
+    if fault := _find_and_mark_stream_fault(repository, chain, log):
+        log(f"{fault}; the backup is drilled without the stream")
+        next_step = "make a new backup, from which the stream continues, and drill it: zkboot backup, then zkboot verify --drill"
+        try:
+            _drill_once(repository, settings, manifest, node_name, log)
+        except UnknownFact as error:  # the drill has failed all the same
+            raise ZkbootError(f"the stream after the backup {manifest.name} cannot be restored: {fault}", next_step) from error
+        raise ZkbootError(f"the backup {manifest.name} is good, but the stream after it is not: {fault}", next_step)
+    if not chain.spans:
+        return _drill_once(repository, settings, manifest, node_name, log)
     try:
-        _drill_once(repository, settings, manifest, node_name, log, chain)
+        _drill_once(repository, settings, manifest, node_name, log, (chain, stream_size))
     except InsufficientResources as shortage:
         log(f"the backup is drilled without the stream, and a restore takes longer than this drill; with it, {shortage.problem}")
         _drill_once(repository, settings, manifest, node_name, log)
@@ -110,12 +122,34 @@ def _drill_with_stream_if_possible(
 
 
 def _find_chain_from_backup(repository: BackupRepository, manifest: Manifest) -> RestoreChain | None:
-    """Return the chain to the latest transaction, if it begins with this backup and has transactions of the stream; else None."""
+    """Return the chain to the latest transaction, if it begins with this backup; else None."""
     with suppress(search.NoBackupBeforeRestorePoint):
         chain = search.find_restore_chain(repository, LATEST, manifest.cluster_id)
-        if chain.manifest.name == manifest.name and chain.spans:
+        if chain.manifest.name == manifest.name:
             return chain
     return None
+
+
+def _find_and_mark_stream_fault(repository: BackupRepository, verified: RestoreChain, log: LogCallback) -> str:
+    """Return why a restore cannot reach the end of the stream; "" if it can, or if the missing uploads may be on their way.
+
+    The damaged segments are marked. Then each member sees the gap in the listing, and a new backup is due.
+    """
+    stream = verified.stream
+    damaged_keys = sorted(segment.key for segment in stream.found_damaged)
+    for key in damaged_keys:
+        log(f"WARNING: the segment {key} is damaged")
+    damaged = (*stream.found_damaged, *stream.metadata.marked_segments)
+    has_damage_later = any(segment.last_zxid > verified.last_zxid for segment in damaged)
+    goes_on_later = any(segment.last_zxid > verified.last_zxid for segment in stream.segments)
+    if not verified.gap_reason or not (has_damage_later or (goes_on_later and not search.may_gap_still_be_filled(verified))):
+        return ""
+    if not repository.read_only:
+        try:
+            DamagedStream(verified.gap_reason, damaged_keys).mark_segments_damaged(repository)
+        except UnknownFact as error:
+            log(f"WARNING: the damaged segments are not marked: {error}")
+    return verified.gap_reason
 
 
 class StreamDataMismatch(Exception):
@@ -128,17 +162,12 @@ def _drill_once(
     manifest: Manifest,
     node_name: str,
     log: LogCallback,
-    chain: RestoreChain | None = None,
+    verified_stream: tuple[RestoreChain, StreamSize] | None = None,
 ) -> None:
+    chain, stream_size = verified_stream or (None, NO_STREAM)
     listing = repository.list_backups()
-    age = listing.listed_at - listing.require_backup(manifest.name).complete_as_of
-    last_zxid = manifest.last
-    stream_size = NO_STREAM
-    if chain is not None:
-        chain, stream_size = verify_stream(chain)
-        age = chain.age_seconds
-        last_zxid = chain.last_zxid
-        chain = chain if chain.spans else None
+    age = chain.age_seconds if chain else listing.listed_at - listing.require_backup(manifest.name).complete_as_of
+    last_zxid = chain.last_zxid if chain else manifest.last
     with provision_scratch_server(settings, manifest, stream_size) as server:
         try:
             unpack_seconds = extract_backup_timed(repository, manifest, server.data_dir)

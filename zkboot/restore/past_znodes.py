@@ -33,21 +33,25 @@ def with_latest_child_counters(chain: point_in_time.RestoreChain, tree: dict[str
     ZooKeeper numbers sequential znodes by that counter, and clients may have seen the later numbers.
     """
     tree = dict(tree)
-    generation_ends = {segment.generation: segment.last_zxid for segment in chain.stream.segments}
+    for block in read_later_blocks(chain):
+        for record in block.find_records_containing([path.encode()]):
+            for change in decode_effect(record, "the stream").changes:
+                parent = parent_path(change.path)
+                if change.is_create and parent in tree and change.version > tree[parent].stat.children_ever_created:
+                    tree[parent] = tree[parent]._replace(stat=tree[parent].stat._replace(children_ever_created=change.version))
+    return tree
+
+
+def read_later_blocks(chain: point_in_time.RestoreChain) -> Iterator[log_blocks.LogBlock]:
+    """Yield the transactions that continue the chain, in the newest generation that does, up to the first gap or damage."""
+    stream = chain.stream
+    generation_ends = dict(segment.end for segment in stream.segments)
     continuations = (
-        chain.stream.find_spans_between(chain.last_zxid, end_zxid) for end_zxid in reversed(generation_ends.values())
+        stream.truncate_at_first_gap(stream.find_spans_between(chain.last_zxid, end_zxid, generation) or ())
+        for generation, end_zxid in reversed(generation_ends.items())
     )
     with suppress(DamagedData):
-        later_spans = next(filter(None, continuations), ())
-        for block in chain.stream.read_blocks(later_spans):
-            for record in block.find_records_containing([path.encode()]):
-                for change in decode_effect(record, "the stream").changes:
-                    parent = parent_path(change.path)
-                    if change.is_create and parent in tree and change.version > tree[parent].stat.children_ever_created:
-                        tree[parent] = tree[parent]._replace(
-                            stat=tree[parent].stat._replace(children_ever_created=change.version)
-                        )
-    return tree
+        yield from stream.read_blocks(next(filter(None, continuations), ()))
 
 
 def read_subtree_from_backup(

@@ -16,18 +16,18 @@ from zkboot.loop.cycle import plan_cycle
 from zkboot.model import BackupSummary, ClusterIdentity, ClusterRecord, GenerationState
 from zkboot.operator.preconditions import CommandRefused
 from zkboot.record import store as records
-from zkboot.restore import clone_warnings, plans, source_selection
+from zkboot.restore import clone_warnings, planned_move, plans, source_selection
 from zkboot.restore.seed_files import require_disk_space
 from zkboot.restore.stream_verifier import verify_stream
 from zkboot.settings.loading import Settings
-from zkboot.stream import log_tails, search, shutdown_reports
-from zkboot.stream.point_in_time import LATEST, RestoreChain, RestorePoint, make_backup_only_chain
+from zkboot.stream import log_tails, reach, search, shutdown_reports
+from zkboot.stream.point_in_time import LATEST, RestoreChain, RestorePoint
 from zkboot.world import World
 from zkboot.zxids import epoch_of
 
 PLANNED_MOVE_ADVICE = (
-    "That cluster was scaled to zero then, but its later writes may never have come here, so all sessions end. If you know that "
-    "it has not been started since, add --planned-move"
+    "That cluster was scaled to zero then, but its later writes may never have come here, so all sessions end. If you move it "
+    "and its region still works, add --planned-move, which checks that"
 )
 
 
@@ -52,7 +52,7 @@ def plan_restore(
     # Find the backup and the spans of the stream, and verify them.
     lossless_ends: list[int] = []
     if request.backup_name:
-        chain = make_backup_only_chain(repository, backup, listing.listed_at)
+        chain = reach.make_backup_only_chain(repository, backup, listing.listed_at)
     else:
         restore_point = decide_restore_point(world, request, record)
         chain = find_best_chain(repository, restore_point, cluster_id)
@@ -70,15 +70,17 @@ def plan_restore(
         raise CommandRefused(
             f"{repository.location} has no proof that cluster {cluster_id} has stopped at 0x{chain.last_zxid:x}: "
             "nothing was done",
-            "scale it to zero and wait until all its instances are terminated, or remove --planned-move",
+            "scale it to zero and wait until all its instances are terminated; see docs/rehearsals-and-moves.md#if-the-move-is-not-proved",
         )
+    move_warning = planned_move.check_last_stop(world, repository, settings, chain) if request.planned_move else ""
+    last_stop_proved = request.planned_move and not move_warning
 
     # Collect what the operator must know before confirming.
     warning = "" if manifest.cluster == settings.cluster else clone_warnings.describe_clone_risks(repository, settings, chain)
     has_named_source = request.backup_name or request.source_cluster_id or repository.read_only
     if record is None and own_cluster_id not in (None, cluster_id) and not has_named_source:
         warning = warning or f"{repository.location} has no backup of this cluster, {own_cluster_id}: this is the data of another"
-    last_zxid = chain.last_zxid if chain.spans else manifest.last
+    last_zxid = chain.last_zxid
     advice = PLANNED_MOVE_ADVICE if has_lossless_proof and record is None and not request.planned_move else ""
     if settings.backup.copy_bucket and request.wants_latest and not (request.backup_name or repository.read_only):
         copy_warning = describe_later_writes_in_copy(world, cluster_id, last_zxid)
@@ -96,9 +98,10 @@ def plan_restore(
         had_all_writes=bool(chain.spans) or catalogue.has_all_acknowledged_writes(entry, manifest),
         failed_drill=entry.drill_differed_at is not None,
         cluster_has_record=record is not None,
-        warning=warning,
+        warning=". ".join(filter(None, (move_warning, chain.warning, warning))),
         advice=advice,
-        lossless=request.planned_move and record is None,
+        lossless=last_stop_proved and record is None,
+        last_stop_proved=last_stop_proved,
     )
 
 

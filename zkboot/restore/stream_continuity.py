@@ -1,19 +1,20 @@
 """Finds from a listing of the bucket how far the stream continues a backup, and where transactions are missing."""
 
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import NamedTuple
 
 from zkboot.backup.catalogue import Catalogue
 from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import BackupRepository
-from zkboot.errors import DamagedData
+from zkboot.errors import DamagedData, UnknownFact
 from zkboot.model import ClusterIdentity
 from zkboot.stream import replay, segments
+from zkboot.stream.listing import parse_listing
 from zkboot.stream.point_in_time import describe_gap
 from zkboot.stream.search import UPLOAD_GRACE_SECONDS
 from zkboot.stream.segments import Segment
 from zkboot.text import format_duration
-from zkboot.zxids import epoch_start_of
 
 SIZE_SAMPLE_SEGMENTS = 8  # segments that are read to estimate the size of many
 STALE_AFTER_SECONDS = 600.0  # each voter uploads at least an empty segment each minute
@@ -66,27 +67,43 @@ def find_extent_after_newest_backup(repository: BackupRepository, listing: Catal
 
 def read_stream_extent(repository: BackupRepository, identity: ClusterIdentity, after_zxid: int) -> StreamExtent:
     """Return how far the stream of this generation goes on from `after_zxid`. Raises UnknownFact."""
-    nearby, now = _list_segments_from(repository, identity, after_zxid)
-    extent = compute_stream_extent(nearby, after_zxid, now)
-    final_segments = replay.Stream(repository.store, (segment for segment in nearby if segment.last_zxid == extent.last_zxid))
-    current_at = final_segments.read_last_time_current(extent.last_zxid) if final_segments.segments else None
-    return extent if current_at is None else extent._replace(age_seconds=max(now - current_at, 0.0))
+    stream, now = _list_stream_from(repository, identity, after_zxid)
+    extent = compute_stream_extent(stream.segments, after_zxid, now)
+    # Keys alone do not show whether an epoch follows the one before it, so a restore may end earlier than the listing.
+    spans = stream.truncate_at_first_gap(stream.find_spans_between(after_zxid, extent.last_zxid) or ())
+    last_zxid = spans[-1].last_zxid if spans else after_zxid
+    lost_ends = [extent.last_zxid, *(segment.last_zxid for segment in stream.metadata.marked_segments)]
+    gap_end_zxid = min((zxid for zxid in lost_ends if zxid > last_zxid), default=extent.gap_end_zxid)
+    current_at = stream.read_latest_upload_time(
+        segment
+        for segment in stream.segments
+        if segment.last_zxid == last_zxid and segment.server_id != segments.MERGED_SERVER_ID
+    )
+    return StreamExtent(last_zxid, None if current_at is None else max(now - current_at, 0.0), gap_end_zxid)
 
 
-def _list_segments_from(repository: BackupRepository, identity: ClusterIdentity, after_zxid: int) -> tuple[list[Segment], float]:
-    """Return the segments of this generation from `after_zxid` on, and the time of S3's clock.
+def has_gap_after(repository: BackupRepository, backup: Manifest) -> bool:
+    """Whether the stream after a backup is known to have a gap. Then later writes can be restored only from a new backup."""
+    identity = ClusterIdentity(backup.cluster_id, backup.generation)
+    with suppress(UnknownFact):
+        return repository.stream_enabled and read_stream_extent(repository, identity, backup.last).gap_end_zxid is not None
+    return False
+
+
+def _list_stream_from(repository: BackupRepository, identity: ClusterIdentity, after_zxid: int) -> tuple[replay.Stream, float]:
+    """Return the stream of this generation from `after_zxid` on, and the time of S3's clock.
 
     There may be many earlier segments, so the listing begins shortly before that zxid. The whole generation is listed only if no
     segment in the short listing has that zxid.
     """
     prefix = repository.stream_prefix
-    folder = segments.build_segment_key(prefix, identity, 0, 0, 0).rpartition("/")[0] + "/"
-    for start_zxid in (max(after_zxid - segments.MAX_SEGMENT_TRANSACTIONS, epoch_start_of(after_zxid)), 0):
-        listing = repository.store.list(folder, segments.build_segment_key(prefix, identity, start_zxid, 0, 0))
-        nearby = list(segments.parse_segment_keys(listing.objects.items(), prefix, identity.cluster_id))
+    for start_zxid in (after_zxid, 0):
+        start_key = segments.build_listing_start_key(prefix, identity, start_zxid)
+        listing = repository.store.list(f"{start_key.rpartition('/')[0]}/", start_key)
+        nearby, metadata = parse_listing(repository, listing.objects, identity.cluster_id)
         if any(segment.after_zxid <= after_zxid <= segment.last_zxid for segment in nearby):
             break
-    return nearby, listing.listed_at
+    return replay.Stream(repository.store, nearby, metadata=metadata), listing.listed_at
 
 
 def compute_stream_extent(listed_segments: Sequence[Segment], after_zxid: int, now: float) -> StreamExtent:
@@ -106,7 +123,7 @@ def estimate_stream_bytes(repository: BackupRepository, backup: Manifest) -> int
     """Estimate how many bytes of log a restore makes of the stream after a backup. Raises DamagedData, UnknownFact."""
     store = repository.store
     identity = ClusterIdentity(backup.cluster_id, backup.generation)
-    covering = segments.select_covering_segments(_list_segments_from(repository, identity, backup.last)[0], backup.last)
+    covering = segments.select_covering_segments(_list_stream_from(repository, identity, backup.last)[0].segments, backup.last)
     sample = covering[:: max(len(covering) // SIZE_SAMPLE_SEGMENTS, 1)]
     sample_bytes = sum(len(segments.decompress_segment(store.get(segment.key) or b"", segment.key)) for segment in sample)
     return sample_bytes * len(covering) // max(len(sample), 1)

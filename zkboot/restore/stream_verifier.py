@@ -4,6 +4,7 @@ from itertools import pairwise
 from operator import sub
 from typing import NamedTuple
 
+from zkboot.stream import reach
 from zkboot.stream.point_in_time import RestoreChain
 from zkboot.stream.replay import DamagedStream
 from zkboot.zookeeper.file_formats.log_blocks import PAYLOAD_OFFSET, SESSION_AND_TYPE_STRUCT
@@ -26,12 +27,10 @@ def verify_stream(chain: RestoreChain) -> tuple[RestoreChain, StreamSize]:
     """Read the chain's spans once. Return the chain, cut before a transaction that is damaged in all copies, and its sizes."""
     total_bytes = largest_bytes = created_bytes = 0
     reached_zxid = chain.manifest.last
-    timestamp = None
     try:
         for block in chain.stream.read_blocks(chain.spans, "verifying"):
             total_bytes += block.size_bytes
             reached_zxid = block.last_zxid
-            timestamp = block.timestamp_at(block.transaction_count - 1)
             largest_bytes = max(largest_bytes, max(map(sub, block.record_offsets[1:], block.record_offsets)) - PAYLOAD_OFFSET - 1)
             created_bytes += sum(
                 end - start
@@ -39,8 +38,5 @@ def verify_stream(chain: RestoreChain) -> tuple[RestoreChain, StreamSize]:
                 if SESSION_AND_TYPE_STRUCT.unpack_from(block.data, start)[1] in CREATING_TYPES
             )
     except DamagedStream as damage:
-        spans = tuple(
-            span._replace(last_zxid=min(span.last_zxid, reached_zxid)) for span in chain.spans if span.after_zxid < reached_zxid
-        )
-        chain = chain._replace(last_zxid=reached_zxid, last_timestamp=timestamp, gap_reason=str(damage), spans=spans)
+        chain = reach.cut_at(chain, reached_zxid, str(damage))
     return chain, StreamSize(total_bytes, largest_bytes, created_bytes)

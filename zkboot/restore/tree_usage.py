@@ -219,6 +219,14 @@ def build_usage_report(
 
     Without `since`, the time window is the last hour, as far as that hour follows the snapshot of the newest backup.
     """
+    return stream_coverage.read_around_damage(
+        repository, lambda readable: _count_usage(readable, settings, cluster_id, since, limit)
+    )
+
+
+def _count_usage(
+    repository: BackupRepository, settings: Settings, cluster_id: str, since: RestorePoint, limit: int
+) -> UsageReport:
     if since == LATEST:
         restore_chain = search.find_restore_chain(repository, LATEST, cluster_id, allow_failed_drill=True)
         since = RestorePoint(timestamp=(restore_chain.last_timestamp or restore_chain.entry.started_at) - DEFAULT_WINDOW_SECONDS)

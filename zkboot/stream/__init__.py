@@ -6,7 +6,8 @@ A backup and the stream after it give the data at any restore point. The manual 
 |---|---|
 | formats in the bucket | `segments`, `lineage_markers`, `shutdown_reports` |
 | writing | `committed_log` reads the server's log, `log_shipping` uploads it, `upload_progress` records how far |
-| reading | `replay` has `Stream`, which lists and reads the segments |
+| reading | `listing` interprets the keys, and `replay` has `Stream`, which reads the segments |
+| how far it reaches | `reach` follows the stream from a backup, and makes each restore chain |
 | finding a restore point | `search` is the entry, with `point_in_time` and `cutoff_search`; `log_tails` goes beyond the stream |
 | deleting | `compaction` in the bucket, `local_purge` on the node's disk |
 | both buckets | `buckets` says what goes to the primary bucket, and what to the copy bucket |

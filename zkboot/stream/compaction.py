@@ -12,12 +12,12 @@ from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import BackupRepository
 from zkboot.backup.retention import DAY_SECONDS
 from zkboot.backup.store import ObjectListing
-from zkboot.errors import DamagedData
 from zkboot.model import ClusterIdentity
 from zkboot.steps import step
 from zkboot.stream import replay, segments
+from zkboot.stream.listing import DAMAGED_MARKER_SUFFIX
 from zkboot.stream.replay import Span
-from zkboot.stream.segments import MERGED_SERVER_ID, Segment
+from zkboot.stream.segments import MERGED_SERVER_ID, Position, Segment
 from zkboot.zookeeper.file_formats import data_files
 from zkboot.zxids import epoch_of
 
@@ -32,40 +32,32 @@ def find_expired_segment_keys(
     backups: Sequence[tuple[BackupEntry, Manifest]],
     own_cluster_id: str | None,
 ) -> tuple[str, ...]:
-    """Return the keys of the segments that are older than `retention_days`, and that no restore to a later point needs.
+    """Return the keys of the own cluster's segments that are older than `retention_days`, and that no later restore point needs.
 
     Such a restore begins with a backup. So all segments after the newest verified backup of that age are kept, or, if no backup
-    is that old, all segments after the oldest backup. Without a verified backup, no segment of the own cluster expires.
+    is that old, all segments after the oldest backup. Without a verified backup, no segment expires.
     """
     expiry_time = listing.listed_at - retention_days * DAY_SECONDS
-    keys: list[str] = []
-    for cluster_id in {key.removeprefix(prefix).partition("/")[0] for key in listing.objects if key.startswith(prefix)}:
-        verified = [
-            (entry, manifest)
-            for entry, manifest in backups
-            if manifest.cluster_id == cluster_id and entry.is_restorable and has_all_acknowledged_writes(entry, manifest)
-        ]
-        if not verified and own_cluster_id in (None, cluster_id):
-            continue
-        old_backup_ends = [
-            (manifest.generation, manifest.last) for entry, manifest in verified if entry.started_at <= expiry_time
-        ]
-        base_backup_end = (
-            max(old_backup_ends)
-            if old_backup_ends
-            else min(((manifest.generation, manifest.last) for _, manifest in verified), default=None)
-        )
-        for segment in segments.parse_segment_keys(listing.objects.items(), prefix, cluster_id, include_log_tails=True):
-            if segment.written_at <= expiry_time and (
-                base_backup_end is None or (segment.generation, segment.last_zxid) <= base_backup_end
-            ):
-                keys += _list_segment_and_marker_keys(segment, listing)
-    return tuple(keys)
+    verified = [
+        (entry, Position(manifest.generation, manifest.last))
+        for entry, manifest in backups
+        if manifest.cluster_id == own_cluster_id and entry.is_restorable and has_all_acknowledged_writes(entry, manifest)
+    ]
+    if not verified or own_cluster_id is None:
+        return ()
+    oldest_end = min(end for _, end in verified)
+    base_backup_end = max((end for entry, end in verified if entry.started_at <= expiry_time), default=oldest_end)
+    return tuple(
+        key
+        for segment in segments.parse_segment_keys(listing.objects.items(), prefix, own_cluster_id, include_log_tails=True)
+        if segment.written_at <= expiry_time and segment.end <= base_backup_end
+        for key in _list_segment_and_marker_keys(segment, listing)
+    )
 
 
 def _list_segment_and_marker_keys(segment: Segment, listing: ObjectListing) -> list[str]:
     """Return a segment's key, and the key of its marker if the segment was found damaged."""
-    return [key for key in (segment.key, segment.key + replay.DAMAGED_MARKER_SUFFIX) if key in listing.objects]
+    return [key for key in (segment.key, segment.key + DAMAGED_MARKER_SUFFIX) if key in listing.objects]
 
 
 def merge_small_segments(
@@ -85,6 +77,7 @@ def merge_small_segments(
         for segment in all_segments
         if segment.server_id != MERGED_SERVER_ID
         and is_within_epoch(segment)
+        and segment.key + DAMAGED_MARKER_SUFFIX not in listing.objects
         and listing.listed_at - segment.written_at > MERGE_AFTER_SECONDS
     )
     merged_count = 0
@@ -93,7 +86,7 @@ def merge_small_segments(
         remaining = deque(sorted(of_generation, key=lambda segment: segment.last_zxid))
         for run in find_contiguous_spans(of_generation):
             of_run = deque(_pop_segments_up_to(remaining, run.last_zxid))
-            for after_zxid, last_zxid, payloads in _read_merged_batches(replay.Stream(store, of_run), run):
+            for after_zxid, last_zxid, payloads in _read_merged_batches(repository, of_run, run, log):
                 confirm_lease()
                 key = segments.build_segment_key(
                     prefix, ClusterIdentity(cluster_id, generation), after_zxid, last_zxid, MERGED_SERVER_ID
@@ -102,7 +95,7 @@ def merge_small_segments(
                     store.put(key, segments.encode_segment(map(data_files.encode_record, payloads)))
                 replaced = list(_pop_segments_up_to(of_run, last_zxid))
                 with step("delete merged parts"):
-                    store.delete_all([name for part in replaced for name in _list_segment_and_marker_keys(part, listing)])
+                    store.delete_all([part.key for part in replaced])
                 merged_count += len(replaced)
     if merged_count:
         log(f"merged {merged_count} segments of the stream")
@@ -121,28 +114,23 @@ def is_within_epoch(segment: Segment) -> bool:
 
 def find_contiguous_spans(sorted_segments: Iterable[Segment]) -> Iterator[Span]:
     """Yield the spans of transactions that these segments cover without a gap."""
-    run: Span | None = None
-    for segment in sorted_segments:
-        if run is not None and segment.after_zxid <= run.last_zxid and epoch_of(segment.after_zxid) == epoch_of(run.last_zxid):
-            run = Span(run.after_zxid, max(run.last_zxid, segment.last_zxid))
-            continue
-        if run is not None:
-            yield run
-        run = Span(segment.after_zxid, segment.last_zxid)
-    if run is not None:
-        yield run
+    for after_zxid, run in groupby(segments.join_segments(sorted_segments), lambda joined: joined[0]):
+        yield Span(after_zxid, max(segment.last_zxid for _, segment in run))
 
 
-def _read_merged_batches(stream: replay.Stream, run: Span) -> Iterator[tuple[int, int, list[bytes]]]:
+def _read_merged_batches(
+    repository: BackupRepository, parts: Iterable[Segment], run: Span, log: Callable[[str], None]
+) -> Iterator[tuple[int, int, list[bytes]]]:
     """Yield a span's transactions in batches of about `MERGED_SEGMENT_BYTES`: the zxid before, the last zxid, and the payloads.
 
-    The batches end before a transaction that is damaged in every segment, so that the damaged segments stay as they are.
+    The batches end before a transaction that is damaged in every segment. Those segments are marked, so that the listing
+    shows the gap, and the next merge continues after it.
     """
     after_zxid = last_zxid = run.after_zxid
     size = 0
     payloads: list[bytes] = []
     try:
-        for record in stream.read_records([run]):
+        for record in replay.Stream(repository.store, parts).read_records([run]):
             payloads.append(record.payload)
             last_zxid = record.zxid
             size += len(record.payload)
@@ -151,7 +139,8 @@ def _read_merged_batches(stream: replay.Stream, run: Span) -> Iterator[tuple[int
                 after_zxid = last_zxid
                 size = 0
                 payloads = []
-    except DamagedData:
-        pass
+    except replay.DamagedStream as damage:
+        log(f"WARNING: {damage}")
+        damage.mark_segments_damaged(repository)
     if payloads:
         yield after_zxid, last_zxid, payloads

@@ -1,60 +1,74 @@
 """Finds the last transaction before a restore point, by a binary search over the segments. This is the first step of `search`.
 
 A key shows a segment's zxids, but not its times. So a search for a time downloads each segment that it probes.
+
+Each generation begins with a higher epoch, so the zxids that a cluster has made itself are in the order of time. If the bucket
+names such a zxid between the last included transaction and the first excluded transaction, the restore point may lie in a gap.
 """
 
-from bisect import bisect_left
-from collections import deque
-from collections.abc import Iterable
+from bisect import bisect_left, bisect_right
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
+from itertools import chain
 from typing import NamedTuple
 
 from zkboot.errors import DamagedData
+from zkboot.stream.lineage_markers import ALL_ZXIDS
 from zkboot.stream.point_in_time import LATEST, RestorePoint
 from zkboot.stream.replay import Stream
-from zkboot.stream.segments import Segment
+from zkboot.stream.segments import Position, Segment
+from zkboot.zookeeper.file_formats.log_blocks import LogBlock
 from zkboot.zxids import epoch_of
 
 
 class Cutoff(NamedTuple):
-    """The last transaction before a restore point, as far as the stream shows it."""
+    """The last transaction before a restore point, as far as the stream shows it. It is 0 if the stream begins later."""
 
     generation: int
     last_zxid: int
     gap_end_zxid: int = 0  # if the restore point may lie in a gap after `last_zxid`: the last zxid of that gap
 
 
+class _UnreadableSegment(Exception):
+    """The search has met a damaged segment, which is the exception's argument."""
+
+
 def find_cutoff(stream: Stream, restore_point: RestorePoint) -> Cutoff | None:
-    """Return the last transaction before the restore point; None if the stream is empty or begins later. Raises UnknownFact."""
-    if not stream.segments:
+    """Return the last transaction before the restore point; None if the stream is empty. Raises UnknownFact."""
+    if not stream.segments and not stream.metadata.marked_segments:
         return None
-    own_segments = (
-        segment for segment in stream.segments if not stream.is_from_other_cluster(segment.generation, segment.last_zxid)
-    )
-    ascending = _select_ascending_segments(own_segments)
-    if restore_point == LATEST:
-        index = len(ascending)
-    else:
-        index = bisect_left(ascending, True, key=lambda segment: _ends_at_or_after(stream, segment, restore_point))
+    readable = list(stream.segments)
+    while True:
+        try:
+            return _find_cutoff_among(readable, stream, restore_point)
+        except _UnreadableSegment as unreadable:
+            readable.remove(unreadable.args[0])
+
+
+def _find_cutoff_among(readable: Sequence[Segment], stream: Stream, restore_point: RestorePoint) -> Cutoff:
+    ascending = _select_ascending_segments(segment for segment in readable if not stream.is_from_other_cluster(*segment.end))
+    index = _find_first_with_excluded_end(stream, ascending, restore_point)
+    end = ascending[index - 1].end if index else Position(0, 0)
     if index == len(ascending):
-        final_segment = stream.segments[-1]
-        return Cutoff(final_segment.generation, final_segment.last_zxid)
+        # The final segment may be a heartbeat, or the beginning of a generation that has made no transaction yet.
+        if readable and (restore_point == LATEST or not ascending or readable[-1].last_zxid == end.zxid):
+            end = readable[-1].end
+        return _add_gap(stream, end, ALL_ZXIDS)
     segment = ascending[index]
-    previous = ascending[index - 1] if index else None
-    try:
-        records = list(stream.read_segment(segment))
-    except DamagedData:
-        remaining = stream.without_segment(segment)
-        cutoff = find_cutoff(remaining, restore_point)
-        last_needed_zxid = segment.last_zxid if restore_point.zxid is None else min(segment.last_zxid, restore_point.zxid - 1)
-        return _add_gap_for_damage(remaining, segment, cutoff, last_needed_zxid)
-    last_included = next(
-        (record.zxid for record in reversed(records) if not restore_point.excludes_record(record)), segment.after_zxid
-    )
-    if restore_point.zxid is None:
-        return _decide_cutoff_for_time(stream, segment, previous, last_included)
-    is_in_segment = any(record.zxid == restore_point.zxid for record in records)
-    return _decide_cutoff_for_zxid(restore_point.zxid, is_in_segment, segment, previous, last_included)
+    last_included, first_excluded = _split_segment(stream, segment, restore_point)
+    if first_excluded == restore_point.zxid:
+        return Cutoff(segment.generation, last_included)
+    if restore_point.zxid is not None:
+        is_between_generations = end.generation < segment.generation and epoch_of(restore_point.zxid) < epoch_of(first_excluded)
+        if end.zxid <= last_included < restore_point.zxid:
+            end = Position(segment.generation, last_included)
+        if is_between_generations:  # the bucket does not show how many transactions a restore has discarded
+            return Cutoff(*end, restore_point.zxid - 1)
+    elif last_included > max(end.zxid, segment.after_zxid) and not stream.is_from_other_cluster(
+        segment.generation, last_included
+    ):
+        end = Position(segment.generation, last_included)
+    return _add_gap(stream, end, first_excluded)
 
 
 def _select_ascending_segments(segments: Iterable[Segment]) -> list[Segment]:
@@ -66,60 +80,57 @@ def _select_ascending_segments(segments: Iterable[Segment]) -> list[Segment]:
     return ascending
 
 
-def _ends_at_or_after(stream: Stream, segment: Segment, restore_point: RestorePoint) -> bool:
-    """Whether a restore to the point leaves out the segment's last transaction."""
-    if restore_point.zxid is not None:
-        return segment.last_zxid >= restore_point.zxid
-    assert restore_point.timestamp is not None
-    try:
-        (last_record,) = deque(stream.read_segment(segment), 1)
-    except (DamagedData, ValueError):
-        return segment.written_at >= restore_point.timestamp  # a segment is uploaded a few seconds after its last transaction
-    return restore_point.excludes_record(last_record)
+def _find_first_with_excluded_end(stream: Stream, ascending: Sequence[Segment], restore_point: RestorePoint) -> int:
+    """Return the index of the first segment whose last transaction the restore point excludes, or the number of segments."""
+    if restore_point.timestamp is None:
+        zxid = ALL_ZXIDS if restore_point.zxid is None else restore_point.zxid
+        return bisect_left(ascending, zxid, key=lambda segment: segment.last_zxid)
+
+    def has_excluded_end(segment: Segment) -> bool:
+        block = _read_blocks(stream, segment)[-1]
+        return restore_point.is_reached_at(block.last_zxid, block.timestamp_at(block.transaction_count - 1))
+
+    # The backups around the time are probed first. So other days cost nothing, and a wrong clock on those days misleads nobody.
+    low = 0
+    high = len(ascending)
+    for backup_end in stream.metadata.backup_ends:
+        index = bisect_right(ascending, backup_end.zxid, key=lambda segment: segment.last_zxid)
+        for probe in (index, index - 1):
+            if low <= probe < high:
+                low, high = (low, probe) if has_excluded_end(ascending[probe]) else (probe + 1, high)
+    return bisect_left(ascending, True, low, high, key=has_excluded_end)
 
 
-def _add_gap_for_damage(remaining: Stream, damaged: Segment, cutoff: Cutoff | None, last_needed_zxid: int) -> Cutoff | None:
-    """Return the cutoff that was found without a damaged segment, with a gap if that segment may hold earlier transactions.
-
-    Only a readable copy of the transaction after the cutoff proves that the restore point excludes it.
-    """
-    known = cutoff or Cutoff(0, 0)  # no readable transaction is from before the time, so each backup is newer than this cutoff
-    readable_end = max(known.last_zxid, damaged.after_zxid)
-    if readable_end >= last_needed_zxid:
-        return cutoff
-    for copy in remaining.segments:
-        if copy.generation == damaged.generation and copy.after_zxid <= readable_end < copy.last_zxid:
-            with suppress(DamagedData):
-                list(remaining.read_segment(copy))
-                return cutoff
-    return known._replace(gap_end_zxid=max(known.gap_end_zxid, last_needed_zxid))
+def _split_segment(stream: Stream, segment: Segment, restore_point: RestorePoint) -> tuple[int, int]:
+    """Return the zxids on both sides of the restore point, in a segment whose last transaction is excluded."""
+    first_excluded = segment.last_zxid
+    for block in reversed(_read_blocks(stream, segment)):
+        for index in reversed(range(block.transaction_count)):
+            zxid = block.after_zxid + index + 1
+            is_inherited = restore_point.zxid is None and stream.is_from_other_cluster(segment.generation, zxid)
+            if is_inherited or not restore_point.is_reached_at(zxid, block.timestamp_at(index)):
+                return zxid, first_excluded
+            first_excluded = zxid
+    return segment.after_zxid, first_excluded
 
 
-def _decide_cutoff_for_time(stream: Stream, segment: Segment, previous: Segment | None, last_included: int) -> Cutoff | None:
-    """Return the cutoff for a time that falls into `segment`, right after `last_included`, or between the two segments."""
-    end_of_previous = Cutoff(previous.generation, previous.last_zxid) if previous else None
-    if stream.is_from_other_cluster(segment.generation, last_included):
-        return end_of_previous  # the new lineage had not begun at that time
-    if previous and previous.generation < segment.generation and last_included <= previous.last_zxid:
-        return end_of_previous  # the new generation had not begun at that time, whichever transaction it continues
-    return _cut_at_zxid_or_gap(segment, previous, last_included)
+def _read_blocks(stream: Stream, segment: Segment) -> list[LogBlock]:
+    with suppress(DamagedData):
+        if blocks := stream.read_segment_blocks(segment):
+            return blocks
+    raise _UnreadableSegment(segment)
 
 
-def _decide_cutoff_for_zxid(
-    requested_zxid: int, is_in_segment: bool, segment: Segment, previous: Segment | None, last_included: int
-) -> Cutoff | None:
-    """Return the cutoff for a zxid that falls into `segment`, or between the two segments."""
-    if previous and last_included < previous.last_zxid and not is_in_segment:
-        # The zxid lies beyond the transactions that a restore has discarded, not at the beginning of the next generation.
-        is_same_epoch = epoch_of(requested_zxid) == epoch_of(previous.last_zxid)
-        return Cutoff(previous.generation, previous.last_zxid, requested_zxid - 1 if is_same_epoch else 0)
-    if last_included < requested_zxid:
-        return Cutoff(segment.generation, last_included)
-    return _cut_at_zxid_or_gap(segment, previous, last_included)
-
-
-def _cut_at_zxid_or_gap(segment: Segment, previous: Segment | None, last_included: int) -> Cutoff | None:
-    """Return `last_included` as the cutoff, or the end of `previous` if the restore point may lie in a gap between the two."""
-    if last_included > segment.after_zxid or (previous and last_included <= previous.last_zxid):
-        return Cutoff(segment.generation, last_included)
-    return Cutoff(previous.generation, previous.last_zxid, segment.after_zxid) if previous else None
+def _add_gap(stream: Stream, end: Position, first_excluded_zxid: int) -> Cutoff:
+    """Return the cutoff at `end`, with a gap if the bucket names transactions between it and the first excluded transaction."""
+    metadata = stream.metadata
+    listed = (*stream.segments, *metadata.marked_segments)
+    named = ((segment.generation, zxid) for segment in listed for zxid in (segment.after_zxid, segment.last_zxid))
+    missing = (
+        zxid
+        for generation, zxid in chain(named, metadata.committed)
+        if end.zxid < zxid < first_excluded_zxid
+        and generation >= end.generation
+        and not stream.is_from_other_cluster(generation, zxid)
+    )
+    return Cutoff(*end, max(missing, default=0))

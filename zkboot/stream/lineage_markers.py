@@ -13,6 +13,7 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
+ALL_ZXIDS = 1 << 63
 MARKER_FOLDER = "began/"
 NO_SOURCE = "nothing"  # the source for an empty tree, or for a backup in another location
 MARKER_NAME_PATTERN = re.compile(r"(?P<generation>[0-9]{8})-(?P<zxid>[0-9a-f]{16})-(?P<source>\w+)")
@@ -66,3 +67,15 @@ def find_lineage(generation: int, markers: Mapping[int, LineageMarker]) -> int:
             return marked_generation
         generation = markers[marked_generation].parent_generation
     return 0
+
+
+def find_kept_zxids(generation: int, markers: Mapping[int, LineageMarker]) -> dict[int, int]:
+    """Return a generation and its ancestors, newest first, each with its last zxid that no restore has discarded since."""
+    kept_zxids: dict[int, int] = {}
+    kept_zxid = ALL_ZXIDS
+    while generation > 0:
+        kept_zxids[generation] = kept_zxid
+        marker = markers.get(generation) or LineageMarker(generation, ALL_ZXIDS, generation - 1)
+        kept_zxid = min(kept_zxid, marker.zxid)
+        generation = marker.parent_generation
+    return kept_zxids

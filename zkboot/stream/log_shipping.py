@@ -27,7 +27,7 @@ from zkboot.zookeeper.config import dynamic_config
 from zkboot.zookeeper.data.generation_file import GenerationFile
 from zkboot.zookeeper.file_formats import data_files
 from zkboot.zookeeper.protocol import four_letter_words
-from zkboot.zxids import counter_of, epoch_of, epoch_start_of
+from zkboot.zxids import counter_of, epoch_of
 
 LEADER_INTERVAL_SECONDS = 3.0  # with the time for the upload, the bucket lacks less than 4 s of writes
 FOLLOWER_INTERVAL_SECONDS = 3 * LEADER_INTERVAL_SECONDS
@@ -123,9 +123,8 @@ class LogShipper:
     def __init__(self, bucket: SegmentBucket, settings: Settings, log: LogCallback, primary: SegmentBucket | None = None) -> None:
         self._bucket = bucket
         self._primary = primary
-        self._markers_copied_for: ClusterIdentity | None = (
-            None  # the generation whose marker, if any, this bucket is known to have
-        )
+        # The generation whose marker, if any, this bucket is known to have.
+        self._markers_copied_for: ClusterIdentity | None = None
         self._settings = settings
         self._log = log
         self._prefix = stream_prefix_for(settings.backup.prefix)
@@ -256,8 +255,7 @@ def seek_to_first_unsent(
         if lineage_markers.find_lineage(generation, markers) != lineage:
             continue
         after_zxid = reader.reached_zxid
-        listing_start_zxid = max(after_zxid - segments.MAX_SEGMENT_TRANSACTIONS, epoch_start_of(after_zxid))
-        start_key = segments.build_segment_key(prefix, identity._replace(generation=generation), listing_start_zxid, 0, 0)
+        start_key = segments.build_listing_start_key(prefix, identity._replace(generation=generation), after_zxid)
         uploaded = segments.parse_segment_keys(
             list_objects(f"{start_key.rpartition('/')[0]}/", start_key), prefix, identity.cluster_id
         )
@@ -301,12 +299,7 @@ def upload_log_tail(
 
 def find_contiguous_end_zxid(sorted_segments: Iterable[segments.Segment], after_zxid: int) -> int:
     """Return the last zxid that the segments reach from `after_zxid` without a gap. They are sorted by their keys."""
-    reached_zxid = after_zxid
-    for segment in sorted_segments:
-        if segment.after_zxid > reached_zxid:
-            break
-        reached_zxid = max(reached_zxid, segment.last_zxid)
-    return reached_zxid
+    return max((segment.last_zxid for segment in segments.join_until_gap(sorted_segments, after_zxid)), default=after_zxid)
 
 
 def ship_until_stopped(settings: Settings, buckets: Sequence[SegmentBucket], log: LogCallback, stop: Event) -> None:

@@ -8,7 +8,6 @@ from typing import NamedTuple
 
 from zkboot.backup.catalogue import BackupEntry
 from zkboot.backup.manifest import Manifest
-from zkboot.backup.repository import BackupRepository, BackupWithManifest
 from zkboot.backup.restore_source import RestoreSource
 from zkboot.stream.replay import Span, Stream
 from zkboot.zookeeper.file_formats import data_files
@@ -58,6 +57,8 @@ class RestoreChain(NamedTuple):
     gap_reason: str  # why the chain ends before the requested restore point; "" if it does not
     stream: Stream
     spans: tuple[Span, ...]  # the transactions from the end of the backup to `last_zxid`
+    listed_at: float = 0.0  # the time of S3's clock from which `age_seconds` counts back
+    warning: str = ""  # why the clients may have seen other data at the restore point; "" if nothing suggests that
 
     @property
     def transaction_count(self) -> int:
@@ -73,13 +74,6 @@ class RestoreChain(NamedTuple):
         """Return the `Source` by which the cluster record names this chain."""
         adopter_id = "" if self.cluster_id == self.manifest.cluster_id else self.cluster_id
         return RestoreSource(prefix, self.manifest.name, self.last_zxid if self.spans else None, adopter_id)
-
-
-def make_backup_only_chain(repository: BackupRepository, backup: BackupWithManifest, now: float) -> RestoreChain:
-    """Return the chain that ends with a backup which an operator has named. The stream is not read."""
-    entry, manifest = backup
-    no_stream = Stream(repository.store, ())
-    return RestoreChain(entry, manifest, manifest.generation, manifest.last, None, now - entry.complete_as_of, "", no_stream, ())
 
 
 def read_chain_records(chain: RestoreChain) -> Iterator[data_files.LogEntry]:

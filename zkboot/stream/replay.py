@@ -7,9 +7,10 @@ zxids is found backwards: from the end to the beginning of its epoch, from there
 Zxids are unique only within one lineage (`lineage_markers`). So a path is searched only in a result of `Stream.split_by_lineage`.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from functools import cache
+from math import inf
 from typing import NamedTuple
 
 from zkboot import parallel
@@ -20,15 +21,13 @@ from zkboot.backup.store import ObjectStore, original_write_time
 from zkboot.errors import AccessDenied, DamagedData
 from zkboot.model import ClusterIdentity
 from zkboot.stream import lineage_markers, segments
-from zkboot.stream.lineage_markers import LineageMarker
-from zkboot.stream.segments import Segment
+from zkboot.stream.listing import DAMAGED_MARKER_SUFFIX, StreamMetadata, parse_listing
+from zkboot.stream.segments import Position, Segment
 from zkboot.zookeeper.file_formats import data_files
 from zkboot.zookeeper.file_formats.log_blocks import LogBlock
-from zkboot.zookeeper.file_formats.transactions import decode_header
 from zkboot.zxids import counter_of, epoch_of, epoch_start_of, make_zxid
 
 PARALLEL_DOWNLOADS = 8
-DAMAGED_MARKER_SUFFIX = ".damaged"  # appended to a damaged segment's key, it gives the key of the marker
 
 
 class DamagedStream(DamagedData):
@@ -56,14 +55,6 @@ class Span(NamedTuple):
         return self.after_zxid < self.last_zxid and counter_of(self.last_zxid) == 0
 
 
-class StreamMetadata(NamedTuple):
-    """The facts about a stream besides its segments."""
-
-    cluster_id: str = ""
-    lineage_markers: Mapping[int, LineageMarker] = {}
-    listing_error: str = ""  # why S3 denied the listing; the stream is then unknown, not empty
-
-
 NO_METADATA = StreamMetadata()
 
 
@@ -85,14 +76,25 @@ class Stream:
         self.segments = _sort_segments(listed_segments)
         self._list_again = list_again or (lambda: self.segments)
         self._epoch_predecessors: dict[int, int | None] = {}
+        self._lineages: dict[int, Stream] = {}
+        self.found_damaged: set[Segment] = set()  # the segments that could not be read, here or in a derived stream
 
     def without_segment(self, segment: Segment) -> "Stream":
-        return self._filter_segments(lambda other: other != segment)
+        return self._derive(lambda listed: (other for other in listed if other != segment))
 
-    def _filter_segments(self, should_keep: Callable[[Segment], bool]) -> "Stream":
-        return Stream(
-            self._store, filter(should_keep, self.segments), lambda: filter(should_keep, self._list_again()), self.metadata
+    def with_log_tails_cut_at(self, last_zxid: int) -> "Stream":
+        return self._derive(
+            lambda listed: (
+                segment._replace(last_zxid=min(segment.last_zxid, last_zxid)) if segment.is_log_tail else segment
+                for segment in listed
+                if segment.after_zxid <= last_zxid or not segment.is_log_tail
+            )
         )
+
+    def _derive(self, select: Callable[[Iterable[Segment]], Iterable[Segment]]) -> "Stream":
+        derived = Stream(self._store, select(self.segments), lambda: select(self._list_again()), self.metadata)
+        derived.found_damaged = self.found_damaged
+        return derived
 
     def find_lineage(self, generation: int) -> int:
         return lineage_markers.find_lineage(generation, self.metadata.lineage_markers)
@@ -113,8 +115,12 @@ class Stream:
         return {lineage: self._select_lineage(lineage) for lineage in sorted(lineages, reverse=True)}
 
     def _select_lineage(self, lineage: int) -> "Stream":
-        lineage_of = cache(self.find_lineage)
-        return self._filter_segments(lambda segment: lineage_of(segment.generation) == lineage)
+        if lineage not in self._lineages:
+            lineage_of = cache(self.find_lineage)
+            self._lineages[lineage] = self._derive(
+                lambda listed: (segment for segment in listed if lineage_of(segment.generation) == lineage)
+            )
+        return self._lineages[lineage]
 
     def find_lineage_reaching(self, backup: Manifest, last_zxid: int) -> "Stream | None":
         """Return the stream of the lineage that leads from a backup to `last_zxid` without a gap; None if no lineage does."""
@@ -137,10 +143,11 @@ class Stream:
         self.segments = _sort_segments(self._list_again())
         return all(segment.key != missing_segment.key for segment in self.segments)
 
-    def find_spans_between(self, after_zxid: int, last_zxid: int) -> list[Span] | None:
+    def find_spans_between(self, after_zxid: int, last_zxid: int, generation: int = 0) -> list[Span] | None:
         """Return the spans between two transactions, oldest first; None if `last_zxid` does not descend from `after_zxid`.
 
-        The stream may lack transactions of these spans: see `truncate_at_first_gap`.
+        The stream may lack transactions of these spans: see `truncate_at_first_gap`. `generation` is a generation that had
+        `last_zxid`. Each round of the search reaches an earlier epoch, so the search ends.
         """
         spans: list[Span] = []
         while epoch_of(after_zxid) < epoch_of(last_zxid):
@@ -149,7 +156,8 @@ class Stream:
             predecessor = self.find_zxid_before_epoch(epoch_of(last_zxid))
             if predecessor is None:
                 spans.append(Span(epoch_start - 1, epoch_start))  # a gap
-                predecessor = max(after_zxid, self._find_last_known_zxid_before(epoch_start))
+                generation = generation or self.find_generation(spans[0].last_zxid)
+                predecessor = max(after_zxid, self._find_last_known_ancestor(generation, epoch_start))
             last_zxid = predecessor
         if last_zxid < after_zxid:
             return None
@@ -160,16 +168,15 @@ class Stream:
         spans = self.find_spans_between(after_zxid, last_zxid)
         return spans if spans is not None and self.truncate_at_first_gap(spans) == spans else None
 
-    def _find_last_known_zxid_before(self, zxid: int) -> int:
-        """Return the last known transaction before a zxid.
-
-        The zxid's own generation counts first, because a restore may have discarded the end of the former generation.
-        """
-        earlier = [segment for segment in self.segments if segment.last_zxid < zxid]
-        generation = self.find_generation(zxid)
-        same_generation_ends = [segment.last_zxid for segment in earlier if segment.generation == generation]
-        marker_zxids = [self.metadata.lineage_markers[generation].zxid] if generation in self.metadata.lineage_markers else []
-        return max(same_generation_ends + marker_zxids or (segment.last_zxid for segment in earlier), default=0)
+    def _find_last_known_ancestor(self, generation: int, before_zxid: int) -> int:
+        """Return the last known transaction before a zxid from which a generation's data descends; 0 if none is known."""
+        markers = self.metadata.lineage_markers
+        for ancestor, kept_zxid in lineage_markers.find_kept_zxids(generation, markers).items():
+            known = [segment.last_zxid for segment in self.segments if segment.generation == ancestor]
+            known += [min(markers[ancestor].zxid, kept_zxid)] if ancestor in markers else []
+            if earlier := [zxid for zxid in known if zxid < before_zxid and zxid <= kept_zxid]:
+                return max(earlier)
+        return 0
 
     def find_zxid_before_epoch(self, epoch: int) -> int | None:
         """Return the zxid that the first transaction of an epoch follows; None if the stream does not show it."""
@@ -187,11 +194,7 @@ class Stream:
             self._read_predecessor_in_segment(segment, first_zxid) for segment in self._find_segments_containing(first_zxid)
         ]
         generation = self.find_generation(first_zxid)
-        committed = (
-            segment
-            for segment in self.segments
-            if segment.generation == generation and not segment.key.endswith(segments.LOG_TAIL_SUFFIX)
-        )
+        committed = (segment for segment in self.segments if segment.generation == generation and not segment.is_log_tail)
         last_committed = max(
             (segment.last_zxid for segment in committed if segment.after_zxid < segment.last_zxid < first_zxid), default=0
         )
@@ -203,10 +206,10 @@ class Stream:
         """Return the zxid before `first_zxid`; None if the segment is damaged, or follows a snapshot from the epoch's start."""
         predecessor = segment.after_zxid
         with suppress(DamagedData):
-            for record in self.read_segment(segment):
-                if record.zxid == first_zxid:
+            for block in self.read_segment_blocks(segment):
+                if block.after_zxid + 1 == first_zxid:
                     return predecessor if epoch_of(predecessor) < epoch_of(first_zxid) else None
-                predecessor = record.zxid
+                predecessor = block.last_zxid
         return None
 
     def _find_segments_containing(self, zxid: int) -> list[Segment]:
@@ -215,13 +218,15 @@ class Stream:
     def read_timestamp(self, zxid: int) -> float | None:
         """Return when a transaction was made, in seconds since 1970; None if no readable segment has it."""
         for segment in self._find_segments_containing(zxid):
-            try:
-                for record in self.read_segment(segment):
-                    if record.zxid == zxid:
-                        return decode_header(record).time_ms / 1000
-            except DamagedData:
-                continue
+            with suppress(DamagedData):
+                for block in self.read_segment_blocks(segment):
+                    if block.after_zxid < zxid <= block.last_zxid:
+                        return block.timestamp_at(zxid - block.after_zxid - 1)
         return None
+
+    def find_first_upload_time(self, zxid: int) -> float:
+        """Return a time of S3's clock by which a transaction had been made."""
+        return min((segment.written_at for segment in self.segments if segment.last_zxid >= zxid), default=inf)
 
     def read_last_time_current(self, zxid: int) -> float | None:
         """Return when a member last confirmed that this is the newest transaction, in seconds since 1970.
@@ -231,7 +236,7 @@ class Stream:
         senders = [
             segment for segment in self.segments if segment.last_zxid == zxid and segment.server_id != segments.MERGED_SERVER_ID
         ]
-        return self.read_latest_upload_time(senders) if self.segments[-1].last_zxid == zxid else None
+        return self.read_latest_upload_time(senders) if senders and self.segments[-1].last_zxid == zxid else None
 
     def read_latest_upload_time(self, candidates: Iterable[Segment]) -> float | None:
         """Return when the last of these segments was uploaded, in seconds since 1970.
@@ -286,34 +291,43 @@ class Stream:
     def _read_span(self, span: Span) -> Iterator[LogBlock]:
         """Yield the blocks of one span. A damaged segment is replaced by other segments with the same transactions."""
         reached_zxid = span.after_zxid
-        damaged_keys: list[str] = []
+        tried: set[Segment] = set()
         while reached_zxid < span.last_zxid:
-            covering = segments.select_covering_segments(
-                (segment for segment in self.segments if segment.key not in damaged_keys), reached_zxid, span.last_zxid
-            )
+            untried = (segment for segment in self.segments if segment not in tried)
+            covering = segments.select_covering_segments(untried, reached_zxid, span.last_zxid)
             if not covering:
+                damaged_keys = sorted(segment.key for segment in self.found_damaged)
                 raise DamagedStream(f"the stream has no whole copy of the transactions after 0x{reached_zxid:x}", damaged_keys)
             for segment, content in self._download_in_batches(covering):
                 if content is None and self._relist_and_check_merged(segment):
                     break
-                try:
-                    for segment_block in segments.decode_blocks(content or b"", segment.key):
+                with suppress(DamagedData):
+                    for segment_block in self._decode_blocks(segment, content):
                         block = segment_block.slice_by_zxid(reached_zxid, span.last_zxid)
                         if block.transaction_count and block.after_zxid == reached_zxid:
                             reached_zxid = block.last_zxid
                             yield block
-                    if reached_zxid < min(segment.last_zxid, span.last_zxid):
-                        raise DamagedData(f"{segment.key}: it ends with 0x{reached_zxid:x}")
-                except DamagedData:  # another server's segment may have the same transactions
-                    damaged_keys.append(segment.key)
+                # An intact segment falls short too, if it leads from this epoch to a generation that discarded the span's end.
+                if reached_zxid < min(segment.last_zxid, span.last_zxid):
+                    tried.add(segment)
                     break
 
     def read_segment(self, segment: Segment) -> Iterator[data_files.LogEntry]:
-        """Yield the records of one segment, also if it was merged since the listing. Raises DamagedData, UnknownFact."""
+        return (record for block in self.read_segment_blocks(segment) for record in block.iter_records())
+
+    def read_segment_blocks(self, segment: Segment) -> list[LogBlock]:
+        """Return the transactions of one segment, also if it was merged since the listing. Raises DamagedData, UnknownFact."""
         content = self._download_segment(segment)
         if content is None and self._relist_and_check_merged(segment):
-            return self.read_records([Span(segment.after_zxid, segment.last_zxid)])
-        return decode_downloaded_segment(segment, content)
+            return list(self._read_span(Span(segment.after_zxid, segment.last_zxid)))
+        return self._decode_blocks(segment, content)
+
+    def _decode_blocks(self, segment: Segment, content: bytes | None) -> list[LogBlock]:
+        try:
+            return segments.decode_listed_blocks(segment, content or b"")
+        except DamagedData:
+            self.found_damaged.add(segment)
+            raise
 
     def _download_in_batches(self, wanted_segments: list[Segment]) -> Iterator[tuple[Segment, bytes | None]]:
         """Yield each segment with its content, in order. Several segments are downloaded in parallel."""
@@ -333,36 +347,33 @@ def decode_downloaded_segment(segment: Segment, content: bytes | None) -> Iterat
 
 
 def list_stream(
-    repository: BackupRepository, cluster_id: str, since_backup: Manifest | None = None, include_log_tails: bool = False
+    repository: BackupRepository,
+    cluster_id: str,
+    since_backup: Manifest | None = None,
+    include_log_tails: bool = False,
+    known_backups: Iterable[Manifest] = (),
 ) -> Stream:
     """List the stream of a cluster, as the bucket has it now. Raises UnknownFact.
 
-    A week may have 150,000 segments. With `since_backup`, the listing begins shortly before the end of that backup.
+    A week may have 150,000 segments. With `since_backup`, the listing begins shortly before the end of that backup. Without
+    `include_log_tails`, a log tail counts only as far as a segment, a later generation or one of the `known_backups` proves it.
     """
-    store = repository.store
     prefix = repository.stream_prefix
     start_after_key = ""
     if since_backup is not None and since_backup.cluster_id == cluster_id:
-        zxid = (
-            since_backup.last - segments.MAX_SEGMENT_TRANSACTIONS
-            if counter_of(since_backup.last) > segments.MAX_SEGMENT_TRANSACTIONS
-            else 0
-        )
-        start_after_key = segments.build_segment_key(prefix, ClusterIdentity(cluster_id, since_backup.generation), zxid, 0, 0)
+        zxid = 0 if segments.is_early_in_epoch(since_backup.last) else since_backup.last
+        start_after_key = segments.build_listing_start_key(prefix, ClusterIdentity(cluster_id, since_backup.generation), zxid)
+    backup_ends = [Position(backup.generation, backup.last) for backup in known_backups if backup.cluster_id == cluster_id]
 
-    def list_objects() -> Mapping[str, float]:
-        return store.list(f"{prefix}{cluster_id}/", start_after_key).objects
-
-    def parse_undamaged(objects: Mapping[str, float]) -> Iterator[Segment]:
-        unmarked = [(key, written) for key, written in objects.items() if key + DAMAGED_MARKER_SUFFIX not in objects]
-        return segments.parse_segment_keys(unmarked, prefix, cluster_id, include_log_tails)
+    def list_segments() -> tuple[list[Segment], StreamMetadata]:
+        objects = repository.store.list(f"{prefix}{cluster_id}/", start_after_key).objects
+        return parse_listing(repository, objects, cluster_id, backup_ends, include_log_tails)
 
     try:
-        objects = list_objects()
+        listed_segments, metadata = list_segments()
     except AccessDenied as refusal:
-        return Stream(store, (), metadata=StreamMetadata(cluster_id, listing_error=refusal.problem))
-    metadata = StreamMetadata(cluster_id, lineage_markers.parse_marker_keys(objects, prefix, cluster_id))
-    return Stream(store, parse_undamaged(objects), lambda: parse_undamaged(list_objects()), metadata)
+        return Stream(repository.store, (), metadata=StreamMetadata(cluster_id, listing_error=refusal.problem))
+    return Stream(repository.store, listed_segments, lambda: list_segments()[0], metadata)
 
 
 def list_stream_reaching(repository: BackupRepository, backup: Manifest, last_zxid: int, cluster_id: str = "") -> Stream:

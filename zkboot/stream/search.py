@@ -3,18 +3,18 @@
 The search has three steps:
 
 1. `cutoff_search.find_cutoff` finds the last transaction before the restore point, in the stream alone.
-2. `_build_chain` takes the newest backup from which the stream leads to that cutoff, and follows the stream up to its first gap.
+2. `_find_chain` takes the newest backup from which the stream leads to that cutoff, and follows the stream up to its first gap.
 3. `_explain_early_end` words the reason if the chain ends before the restore point.
 """
 
-from collections.abc import Container, Iterable, Iterator
-from itertools import islice
+from collections.abc import Iterable
+from math import inf
 
 from zkboot.backup.catalogue import BackupEntry, Catalogue
 from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import BackupRepository, BackupWithManifest
 from zkboot.errors import UsageError, ZkbootError
-from zkboot.stream import replay
+from zkboot.stream import reach
 from zkboot.stream.cutoff_search import Cutoff, find_cutoff
 from zkboot.stream.point_in_time import (
     LATEST,
@@ -24,7 +24,8 @@ from zkboot.stream.point_in_time import (
     describe_upload_lag,
     describe_upload_lag_before,
 )
-from zkboot.stream.replay import Span, Stream
+from zkboot.stream.replay import Stream
+from zkboot.stream.segments import Position
 from zkboot.text import format_time_with_ms
 
 UPLOAD_GRACE_SECONDS = 60.0  # for this long after a segment arrived, another member may still upload the transactions before it
@@ -52,61 +53,97 @@ def find_restore_chain(
             "add your time zone, as in 2026-11-22T10:47+05:30, or write '10m ago'",
         )
 
-    def is_candidate(entry: BackupEntry) -> bool:
-        return restore_point.may_be_after_backup(entry) and (allow_failed_drill or entry.drill_differed_at is None)
-
-    def list_candidates(adopted: Container[str] = ()) -> Iterator[BackupWithManifest]:
-        return (
-            backup
-            for backup in repository.iter_undamaged_backups(listing, cluster_id, is_candidate, adopted)
-            if restore_point.is_after_backup(*backup)
-        )
-
-    # Listing the whole stream is slow, and mostly the newest backup and the segments after it are enough.
-    newest = list(islice(list_candidates(), 1))
-    stream = replay.list_stream(repository, cluster_id, newest[0][1] if newest else None)
-    chain = _build_chain(newest, stream, restore_point, listing.listed_at)
-    if chain is None or chain.gap_reason or not chain.spans:
-        stream = replay.list_stream(repository, cluster_id)
-        chain = _build_chain(list_candidates(stream.adopted_backup_names), stream, restore_point, listing.listed_at)
+    now = listing.listed_at
+    for backups, stream in reach.list_backups_with_stream(
+        repository, listing, cluster_id, restore_point, allow_failed_drill=allow_failed_drill
+    ):
+        chain = _find_chain(backups, stream, restore_point, now)
+        if chain and stream.segments and not chain.gap_reason:
+            break
     if chain is None:
         raise _make_no_backup_error(repository, listing, restore_point, cluster_id)
-    return chain._replace(gap_reason=_explain_early_end(repository, stream, chain, restore_point, listing.listed_at))
+    return chain._replace(
+        gap_reason=_explain_early_end(repository, stream, chain, restore_point, now),
+        warning=_describe_replacement(stream, chain),
+    )
 
 
-def _build_chain(
+def _find_chain(
     backups: Iterable[BackupWithManifest], stream: Stream, restore_point: RestorePoint, now: float
 ) -> RestoreChain | None:
     """Return the chain from the first of these backups that leads to the restore point; None if no backup does."""
     cutoff = find_cutoff(stream, restore_point)
-    for entry, manifest in backups:
-        lineages = stream.split_by_lineage(manifest)
-        cutoff_lineage = lineages.get(stream.find_lineage(cutoff.generation)) if cutoff else None
-        lineage = cutoff_lineage or next(iter(lineages.values()))
+    for backup in backups:
+        entry, manifest = backup
+        lineage = next(iter(stream.split_by_lineage(manifest).values()))
         if _may_end_after_restore_point(entry, manifest, lineage, restore_point, cutoff):
             continue
-        is_own_backup = manifest.cluster_id == stream.metadata.cluster_id
-        backup_only = RestoreChain(
-            entry, manifest, manifest.generation, manifest.last, None, now - entry.complete_as_of, "", lineage, ()
-        )
         gap_reason = ""
-        if cutoff is not None:
-            is_newer = is_own_backup and (manifest.generation, manifest.last) >= (cutoff.generation, cutoff.last_zxid)
-            # A zxid is unique only within its lineage, so a backup of another lineage cannot stand for a requested zxid.
-            contains_cutoff = cutoff_lineage is not None and manifest.last >= cutoff.last_zxid
-            if is_newer and (restore_point.zxid is None or contains_cutoff):
-                gap_reason = describe_gap(manifest.last, cutoff.gap_end_zxid)
-            else:
-                spans = cutoff_lineage.find_spans_between(manifest.last, cutoff.last_zxid) if cutoff_lineage else None
-                if spans is not None:
-                    return _extend_chain(backup_only, spans, cutoff, now)
-                # A backup that is newer than the whole stream counts, although the stream does not continue it: an operator has
-                # backed up data that an earlier restore had left out.
-                if restore_point != LATEST or not _began_after_stream_ended(entry, stream, cutoff, now):
-                    continue
-        if is_own_backup:
-            return backup_only._replace(last_timestamp=lineage.read_timestamp(manifest.last), gap_reason=gap_reason)
+        if cutoff and _has_passed_cutoff(stream, manifest, cutoff, restore_point):
+            gap_reason = _describe_gap_after_backup(stream, backup, cutoff, restore_point)
+        elif cutoff:
+            end = Position(cutoff.generation, cutoff.last_zxid)
+            if route := reach.find_route(stream, manifest, end):
+                chain = reach.build_chain(backup, route.stream, route.stream.truncate_at_first_gap(route.spans), now, end)
+                gap_end_zxid = cutoff.gap_end_zxid if chain.last_zxid == end.zxid else end.zxid
+                is_exact = restore_point.zxid == chain.last_zxid + 1
+                return chain._replace(gap_reason="" if is_exact else describe_gap(chain.last_zxid, gap_end_zxid))
+            # A backup that is newer than the whole stream counts, although the stream does not continue it: an operator has
+            # backed up data that an earlier restore had left out.
+            if restore_point != LATEST or not _began_after_stream_ended(entry, stream, cutoff, now):
+                continue
+        if manifest.cluster_id == stream.metadata.cluster_id:
+            return reach.build_chain(backup, lineage, (), now)._replace(gap_reason=gap_reason)
     return None
+
+
+def _has_passed_cutoff(stream: Stream, backup: Manifest, cutoff: Cutoff, restore_point: RestorePoint) -> bool:
+    """Whether a backup of this cluster is at least as near to the restore point as the stream comes."""
+    if backup.cluster_id != stream.metadata.cluster_id or (backup.generation, backup.last) < cutoff[:2]:
+        return False
+    if restore_point.zxid is None:
+        return True
+    # A zxid is unique only within its lineage, so the zxid of another cluster cannot stand for a requested zxid.
+    is_same_lineage = stream.find_lineage(backup.generation) == stream.find_lineage(cutoff.generation)
+    is_comparable = is_same_lineage or not cutoff.generation or not stream.is_from_other_cluster(backup.generation, backup.last)
+    return is_comparable and backup.last >= cutoff.last_zxid
+
+
+def _describe_gap_after_backup(stream: Stream, backup: BackupWithManifest, cutoff: Cutoff, restore_point: RestorePoint) -> str:
+    """Return why a backup that has passed the cutoff may end before the restore point; "" if nothing suggests that."""
+    entry, manifest = backup
+    if restore_point.zxid == manifest.last + 1 or (restore_point.timestamp or inf) <= (entry.confirmed_current_at or 0):
+        return ""
+    if gap_reason := describe_gap(manifest.last, cutoff.gap_end_zxid):
+        return gap_reason
+    # A later generation does not show how the backup's generation went on, because a restore may have discarded that.
+    next_generation = stream.find_generation(manifest.last)
+    if manifest.last > cutoff.last_zxid and next_generation > manifest.generation:
+        return f"the stream has nothing of generation {manifest.generation} after 0x{manifest.last:x}"
+    return ""
+
+
+def _describe_replacement(stream: Stream, chain: RestoreChain) -> str:
+    """Return a warning if the data of another cluster has replaced the chain's lineage, as after a move back or an import.
+
+    The bucket does not say since when the clients had used the other cluster. An idle cluster has a transaction for each time,
+    because of its health probes, so its stale data looks right.
+    """
+    markers = stream.metadata.lineage_markers
+    if chain.cluster_id != stream.metadata.cluster_id or not markers:
+        return ""
+    # A restore that was given up leaves a marker too.
+    started = {
+        stream.find_lineage(generation) for generation in {max(markers), *(segment.generation for segment in stream.segments)}
+    }
+    replacing = [lineage for lineage in started if lineage > chain.generation and markers[lineage].zxid]
+    if not replacing:
+        return ""
+    return (
+        f"This is data of generation {chain.generation}, which the data of another cluster replaced in generation "
+        f"{min(replacing)}. If the clients used that cluster at the restore point, they saw other data: "
+        "read it with --from and --of (docs/rehearsals-and-moves.md#move-back)"
+    )
 
 
 def _may_end_after_restore_point(
@@ -127,36 +164,20 @@ def _began_after_stream_ended(entry: BackupEntry, stream: Stream, stream_end: Cu
     return entry.started_at > stream_ended_at
 
 
-def _extend_chain(backup_only: RestoreChain, wanted_spans: list[Span], cutoff: Cutoff, now: float) -> RestoreChain:
-    """Extend a backup by the spans that lead to the cutoff, as far as the stream has them without a gap."""
-    stream = backup_only.stream
-    spans = stream.truncate_at_first_gap(wanted_spans)
-    last_zxid = spans[-1].last_zxid if spans else backup_only.last_zxid
-    reaches_cutoff = last_zxid == cutoff.last_zxid
-    gap_reason = describe_gap(last_zxid, cutoff.gap_end_zxid if reaches_cutoff else cutoff.last_zxid)
-    timestamp = stream.read_timestamp(last_zxid)
-    chain = backup_only._replace(last_zxid=last_zxid, last_timestamp=timestamp, gap_reason=gap_reason, spans=tuple(spans))
-    if not spans:
-        return chain
-    generation = cutoff.generation if reaches_cutoff else stream.find_generation(last_zxid)
-    current_at = stream.read_last_time_current(last_zxid) or timestamp or now
-    return chain._replace(generation=generation, age_seconds=now - current_at)
-
-
 def _explain_early_end(
     repository: BackupRepository, stream: Stream, chain: RestoreChain, restore_point: RestorePoint, now: float
 ) -> str:
     """Return why the chain ends before the restore point; "" if it does not."""
     if stream.metadata.listing_error and repository.stream_enabled:
         return f"the stream after the backup cannot be read ({stream.metadata.listing_error})"
-    if repository.stream_enabled and not stream.segments and restore_point.zxid != chain.last_zxid + 1:
+    if repository.stream_enabled and not stream.segments and not chain.gap_reason and restore_point.zxid != chain.last_zxid + 1:
         urls = " or ".join(
             f"s3://{repository.location.bucket}/{prefix}{chain.cluster_id}/" for prefix in repository.stream_prefix_candidates
         )
         return " and ".join(
             filter(None, (describe_upload_lag_before(restore_point.zxid, chain.last_zxid), f"there is no stream under {urls}"))
         )
-    if chain.gap_reason and _may_gap_still_be_filled(stream, chain, now):
+    if chain.gap_reason and may_gap_still_be_filled(chain):
         return f"{chain.gap_reason}; another member may still send them, which takes some seconds"
     stream_end_zxid = stream.segments[-1].last_zxid if stream.segments else 0
     if chain.gap_reason or chain.last_zxid < stream_end_zxid or not (repository.stream_enabled or stream_end_zxid):
@@ -170,16 +191,13 @@ def _explain_early_end(
     )
 
 
-def _may_gap_still_be_filled(stream: Stream, chain: RestoreChain, now: float) -> bool:
+def may_gap_still_be_filled(chain: RestoreChain) -> bool:
     """Whether all segments after the chain's end are so new that another member may still upload the missing transactions."""
-    later = [segment for segment in stream.segments if segment.after_zxid > chain.last_zxid]
+    listed = (*chain.stream.segments, *chain.stream.metadata.marked_segments)
+    later = [segment for segment in listed if segment.after_zxid > chain.last_zxid]
     if not later:  # the gap may be a damaged segment at the end of the stream
-        later = [
-            segment
-            for segment in stream.segments
-            if segment.generation == chain.generation and segment.last_zxid > chain.last_zxid
-        ]
-    return all(now - segment.written_at < UPLOAD_GRACE_SECONDS for segment in later)
+        later = [segment for segment in listed if segment.generation == chain.generation and segment.last_zxid > chain.last_zxid]
+    return bool(later) and all(chain.listed_at - segment.written_at < UPLOAD_GRACE_SECONDS for segment in later)
 
 
 def _make_no_backup_error(

@@ -25,6 +25,7 @@ from zkboot.errors import DamagedData
 from zkboot.model import ClusterIdentity
 from zkboot.zookeeper.file_formats import data_files, log_blocks
 from zkboot.zookeeper.file_formats.data_files import LogEntry
+from zkboot.zxids import counter_of, epoch_of, epoch_start_of
 
 SEGMENT_NAME_PATTERN = re.compile(
     r"(?P<generation>[0-9]{8})/(?P<after>[0-9a-f]{16})-(?P<last>[0-9a-f]{16})-(?P<server>[0-9]+)\.gz"
@@ -50,6 +51,21 @@ class Segment(NamedTuple):
     key: str
     written_at: float  # seconds since 1970, by the store's clock
 
+    @property
+    def end(self) -> "Position":
+        return Position(self.generation, self.last_zxid)
+
+    @property
+    def is_log_tail(self) -> bool:
+        return self.key.endswith(LOG_TAIL_SUFFIX)
+
+
+class Position(NamedTuple):
+    """A transaction, and a generation that had it."""
+
+    generation: int
+    zxid: int
+
 
 def find_last_time_current(segments: Iterable[Segment], last_zxid: int) -> float | None:
     """Return when a server last uploaded a segment that ends with `last_zxid`, in seconds since 1970; None if no server did.
@@ -65,6 +81,16 @@ def find_last_time_current(segments: Iterable[Segment], last_zxid: int) -> float
 def build_segment_key(prefix: str, identity: ClusterIdentity, after_zxid: int, last_zxid: int, server_id: int) -> str:
     """Return the key of a segment. `prefix` is the prefix of the cluster's stream, such as `streams/orders/`."""
     return f"{prefix}{identity.cluster_id}/{identity.generation:08}/{after_zxid:016x}-{last_zxid:016x}-{server_id}.gz"
+
+
+def build_listing_start_key(prefix: str, identity: ClusterIdentity, zxid: int) -> str:
+    """Return the key after which a listing has all segments that begin in the epoch of `zxid`, and that end after `zxid`."""
+    return build_segment_key(prefix, identity, max(zxid - MAX_SEGMENT_TRANSACTIONS, epoch_start_of(zxid)), 0, 0)
+
+
+def is_early_in_epoch(zxid: int) -> bool:
+    """Whether a segment that begins in an earlier epoch may have this transaction."""
+    return counter_of(zxid) <= MAX_SEGMENT_TRANSACTIONS
 
 
 def parse_segment_keys(
@@ -83,26 +109,71 @@ def parse_segment_keys(
             yield Segment(*numbers, key, written_at)
 
 
+def join_segments(sorted_segments: Iterable[Segment], after_zxid: int = -1) -> Iterator[tuple[int, Segment]]:
+    """Yield the fewest segments that have all listed transactions after `after_zxid`. The input is sorted by `after_zxid`.
+
+    The segments form runs without a gap. Each segment comes with the zxid that its run follows.
+    """
+    run_after_zxid = reached_zxid = after_zxid
+    longest = None  # of the segments that continue `reached_zxid`
+    for segment in sorted_segments:
+        if longest and segment.after_zxid > reached_zxid:
+            yield run_after_zxid, longest
+            reached_zxid = longest.last_zxid
+            longest = None
+        if segment.after_zxid > reached_zxid:
+            run_after_zxid = reached_zxid = segment.after_zxid
+            longest = segment
+        elif segment.last_zxid > (longest.last_zxid if longest else reached_zxid):
+            longest = segment
+    if longest:
+        yield run_after_zxid, longest
+
+
+def join_until_gap(sorted_segments: Iterable[Segment], after_zxid: int) -> Iterator[Segment]:
+    """Yield the run of `join_segments` that follows `after_zxid`."""
+    for run_after_zxid, segment in join_segments(sorted_segments, after_zxid):
+        if run_after_zxid != after_zxid:
+            return
+        yield segment
+
+
 def select_covering_segments(segments: Iterable[Segment], after_zxid: int, last_zxid: int = 1 << 63) -> list[Segment]:
     """Return the fewest segments that lead from `after_zxid` to `last_zxid` without a gap, or as far as they reach."""
-    candidates = sorted(
-        (segment for segment in segments if segment.last_zxid > after_zxid and segment.after_zxid < last_zxid),
-        key=lambda segment: segment.after_zxid,
-    )
+    candidates = (segment for segment in segments if segment.last_zxid > after_zxid and segment.after_zxid < last_zxid)
     chosen: list[Segment] = []
-    reached_zxid = after_zxid
-    index = 0
-    while reached_zxid < last_zxid:
-        best = None
-        while index < len(candidates) and candidates[index].after_zxid <= reached_zxid:
-            if best is None or candidates[index].last_zxid > best.last_zxid:
-                best = candidates[index]
-            index += 1
-        if best is None or best.last_zxid <= reached_zxid:
-            break
-        chosen.append(best)
-        reached_zxid = best.last_zxid
+    for segment in join_until_gap(sorted(candidates, key=lambda segment: segment.after_zxid), after_zxid):
+        if (chosen[-1].last_zxid if chosen else after_zxid) < last_zxid:
+            chosen.append(segment)
     return chosen
+
+
+def select_committed(listed_segments: Iterable[Segment], committed: Iterable[Position]) -> list[Segment]:
+    """Return the segments, with each log tail only as far as it is known to be committed.
+
+    A committed transaction proves the earlier transactions of its epoch. Other segments name such transactions, and so does
+    `committed`.
+    """
+    selected: list[Segment] = []
+    log_tails: list[Segment] = []
+    for segment in listed_segments:
+        (log_tails if segment.is_log_tail else selected).append(segment)
+    if not log_tails:
+        return selected
+    positions = [(segment.generation, zxid) for segment in selected for zxid in (segment.after_zxid, segment.last_zxid)]
+    epoch_ends = {(generation, epoch_of(zxid)): zxid for generation, zxid in sorted([*positions, *committed])}
+    proofs = [Position(generation, zxid) for (generation, _), zxid in epoch_ends.items()]
+    for tail in sorted(log_tails, key=lambda tail: tail.last_zxid, reverse=True):
+        proven_zxid = max(
+            (zxid for generation, zxid in proofs if generation == tail.generation and epoch_of(zxid) <= epoch_of(tail.last_zxid)),
+            default=0,
+        )
+        if proven_zxid > tail.after_zxid:
+            # As with a merged segment, the time of the upload says nothing about the end of a shortened log tail.
+            shortened = tail._replace(last_zxid=proven_zxid, server_id=MERGED_SERVER_ID)
+            selected.append(tail if proven_zxid >= tail.last_zxid else shortened)
+            proofs.append(Position(tail.generation, tail.after_zxid))
+    return selected
 
 
 def encode_segment(records: Iterable[bytes], upload_time: float = 0.0) -> bytes:
@@ -141,6 +212,19 @@ def decode_blocks(content: bytes, key: str) -> list[log_blocks.LogBlock]:
     if end != len(plain) or not plain.startswith(data_files.LOG_MAGIC_AND_VERSION):
         raise DamagedData(f"{key}, offset {end}: a record is incomplete or damaged")
     return decoded
+
+
+def decode_listed_blocks(segment: Segment, content: bytes) -> list[log_blocks.LogBlock]:
+    """Return a segment's blocks up to its `last_zxid`. Raises DamagedData, also if they are not the blocks that the key names."""
+    blocks = decode_blocks(content, segment.key)
+    reached_zxid = segment.after_zxid
+    for block in blocks:
+        if block.after_zxid > reached_zxid and counter_of(block.after_zxid):
+            raise DamagedData(f"{segment.key}: it lacks the transaction after 0x{reached_zxid:x}")
+        reached_zxid = block.last_zxid
+    if reached_zxid < segment.last_zxid:
+        raise DamagedData(f"{segment.key}: it ends with 0x{reached_zxid:x}")
+    return [block.slice_by_zxid(0, segment.last_zxid) for block in blocks if block.after_zxid < segment.last_zxid]
 
 
 def decompress_segment(content: bytes, key: str) -> bytes:
