@@ -16,7 +16,7 @@ from zkboot.restore.file_writer import DataFileWriter, TargetFolders
 from zkboot.settings.sizing import MIB
 from zkboot.stream import search
 from zkboot.stream.point_in_time import LATEST, RestorePoint
-from zkboot.zookeeper.data import acl_repair
+from zkboot.zookeeper.data import acl_repair, orphan_repair
 from zkboot.zookeeper.file_formats import data_files
 from zkboot.zookeeper.file_formats.log_blocks import LogBlock
 
@@ -60,6 +60,7 @@ def export_datadir(
                 )
             if snapshot:
                 acl_repair.add_missing_acl_lists(snapshot, f"{staging}/version-2", f"{staging}/version-2", largest_record)
+                orphan_repair.remove_future_orphans(snapshot, f"{staging}/version-2", f"{staging}/version-2", largest_record)
             files.write_atomically(f"{staging}/version-2/{INVENTORY_FILE}", _build_inventory(f"{staging}/version-2"))
             files.rename_durably(f"{staging}/version-2", f"{folder}/version-2")
         finally:

@@ -70,7 +70,8 @@ def plan_restore(
         raise CommandRefused(
             f"{repository.location} has no proof that cluster {cluster_id} has stopped at 0x{chain.last_zxid:x}: "
             "nothing was done",
-            "scale it to zero and wait until all its instances are terminated; see docs/rehearsals-and-moves.md#if-the-move-is-not-proved",
+            "scale it to zero and wait until all its instances are terminated; "
+            "see docs/rehearsals-and-moves.md#if-the-move-is-not-proved",
         )
     move_warning = planned_move.check_last_stop(world, repository, settings, chain) if request.planned_move else ""
     last_stop_proved = request.planned_move and not move_warning
