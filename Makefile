@@ -4,6 +4,7 @@ SHELL := bash
 .DEFAULT_GOAL := help
 MAKEFLAGS += --no-print-directory
 unexport PYTHONDONTWRITEBYTECODE # otherwise each of many processes would compile everything that it imports
+export ZKBOOT_FORMER_NAMES := 0
 
 VENV := .venv
 RUN := $(VENV)/bin/python -m
@@ -130,11 +131,12 @@ mutants: venv ## Break the code that protects data, and list what no quick test 
 	    --with mutmut==3.10.0 python -m tests.tools.mutants $(call option,--seed,SEED) $(call option,--count,COUNT) $(call option,--only,ONLY)
 
 .PHONY: lint
-lint: venv ## Check rules and format (ruff), layers (import-linter) and types (mypy)
+lint: venv ## Check rules and format (ruff), layers (import-linter), the names in docstrings, and types (mypy)
 	@$(RUN) ruff check
 	@$(RUN) ruff format --check
 	@$(VENV)/bin/lint-imports --no-cache --no-logo
 	@! grep -rnE --include='*.py' '^ *(from|import) tests.*[. ]test_' tests || { echo "Nothing may import a test file." >&2; exit 1; }
+	@$(RUN) tests.tools.stale_names
 	@$(RUN) mypy
 
 .PHONY: checkov
