@@ -57,7 +57,7 @@ wheel: venv ## Build what the image needs into build/ami: zkboot's wheel and its
 	@packer/prepare
 
 .PHONY: release
-release: venv ## Build wheel, source archive, Terraform module and bill of materials into dist/
+release: venv site ## Build wheel, source archive, Terraform module, manual and bill of materials into dist/
 	@packer/release
 
 .PHONY: ami
@@ -90,11 +90,11 @@ test: lint zookeeper ## Lint, then run the quick tests (minutes); pytest gets AR
 	@$(PYTEST) -m "not slow and not long" $(ARGS)
 
 .PHONY: test-slow
-test-slow: venv zookeeper ## Run the tests that `make test` leaves out: the booted image (root, Linux), crashes, longer stories
+test-slow: venv zookeeper site ## Run the tests that `make test` leaves out: the booted image (root, Linux), crashes, longer stories
 	@$(PYTEST) -m "slow and not long" $(ARGS)
 
 .PHONY: test-all
-test-all: lint zookeeper ## Run the quick and the slow tests, as CI does
+test-all: lint zookeeper site ## Run the quick and the slow tests, as CI does
 	@$(PYTEST) -m "not long" $(ARGS)
 
 .PHONY: test-long
@@ -149,6 +149,13 @@ docs: venv ## Generate the pages and tables that come from the code: in docs/, t
 	@$(RUN) docs.generate
 	@$(VENV)/bin/python terraform/reference.py
 
+.PHONY: site
+site: ## Render the manual, with a sidebar and a search, into build/site; a broken link fails
+	@packer/tools build/site-tools site
+	@rm -rf build/site build/site-cache
+	@build/site-tools/bin/python -m sphinx --quiet --fail-on-warning --conf-dir docs/site --doctree-dir build/site-cache . build/site
+	@echo "Open build/site/index.html in a browser. It needs no network."
+
 .PHONY: bench
 bench: venv zookeeper ## Measure zkboot on this machine, compared with doing the same by hand
 	@$(call needs_module,tests.tools.bench)
@@ -156,7 +163,7 @@ bench: venv zookeeper ## Measure zkboot on this machine, compared with doing the
 
 .PHONY: lock
 lock: venv ## Update the lock files from requirements/*.in, with hashes, for Python 3.11 to 3.13
-	@set -e; cd requirements; for name in node dev ami; do \
+	@set -e; cd requirements; for name in node dev ami site; do \
 	    ../$(VENV)/bin/uv pip compile --quiet --no-config --no-cache --upgrade --universal --python-version 3.11 --generate-hashes \
 	        --no-emit-index-url --no-emit-find-links --custom-compile-command "make lock" --output-file $$name.txt $$name.in; \
 	    echo "requirements/$$name.txt"; \

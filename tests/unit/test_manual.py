@@ -5,7 +5,7 @@ import re
 from functools import cache
 from pathlib import Path
 
-from tests.unit.released.public import alarms
+from tests.lab.alarm_names import read_alarm_names
 
 CHECKOUT = Path(__file__).parents[2]
 
@@ -39,5 +39,5 @@ def test_each_quoted_sentence_is_said() -> None:
 
 def test_each_alarm_is_explained() -> None:
     alerts = set(re.findall(r"- alert: (.*)", (CHECKOUT / "docs/alerts.yml").read_text(encoding="utf-8")))
-    assert alarms() - alerts == {"boot-failed", "cannot-leave", "volume-impaired"}, "only these use AWS's own metrics"
-    assert alarms() | alerts == set(re.findall(r"^\| `([a-z-]+)` \|", section("Alarms"), re.MULTILINE))
+    assert read_alarm_names() - alerts == {"boot-failed", "cannot-leave", "volume-impaired"}, "only these use AWS's own metrics"
+    assert read_alarm_names() | alerts == set(re.findall(r"^\| `([a-z-]+)` \|", section("Alarms"), re.MULTILINE))

@@ -15,7 +15,7 @@ import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
 FETCH = ROOT / "packer/zookeeper/fetch.py"
-LOCKS = ["node", "dev", "ami"]
+LOCKS = ["node", "dev", "ami", "site"]
 
 
 @pytest.fixture

@@ -29,7 +29,8 @@ def delete_superseded_data(
 ) -> None:
     """Delete the quarantine entries that the newest verified backup supersedes.
 
-    The deletion needs a quorum and the node's lock, so that recovery does not use an entry meanwhile. Raises NodeLockBusy, UnknownFact.
+    The deletion needs a quorum and the node's lock, so that recovery does not use an entry meanwhile.
+    Raises NodeLockBusy, UnknownFact.
     """
     newest = backups.newest_verified
     node_quarantine = Quarantine(settings.node.data_dir, settings.node.data_log_dir, settings.node.conf_dir)

@@ -20,6 +20,7 @@ from typing import Any
 
 import hcl2
 
+from tests.lab.alarm_names import read_alarm_names
 from zkboot import __version__, errors
 from zkboot.cli import parser
 from zkboot.monitoring.metrics import METRICS
@@ -46,7 +47,7 @@ def public() -> dict[str, Any]:
             path.name for path in (ROOT / "packer/files").iterdir() if path.suffix in (".service", ".timer", ".path")
         ),
         "metrics": sorted(METRICS),
-        "alarms": sorted(alarms()),
+        "alarms": sorted(read_alarm_names()),
         "json keys": sorted({key for kind in schema["$defs"].values() for key in kind.get("properties", ())}),
     }
 
@@ -56,15 +57,6 @@ def commands() -> Iterator[tuple[str, list[str]]]:
     subparsers = next(a for a in parser._build_parser()._actions if isinstance(a, argparse._SubParsersAction))
     for name, command in subparsers.choices.items():
         yield name, sorted(option for action in command._actions for option in action.option_strings or [action.dest])
-
-
-def alarms() -> set[str]:
-    """The names of the stack's alarms, without the cluster's name."""
-    stack = (ROOT / "terraform/alarms.tf").read_text(encoding="utf-8")
-    return {
-        *re.findall(r"^      ([a-z-]+) = \{$", stack, re.MULTILINE),
-        *re.findall(r'"\$\{local\.name\}-([a-z]+-[a-z]+)"', stack),
-    }
 
 
 def blocks(folder: str) -> dict[str, dict[str, Any]]:

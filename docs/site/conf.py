@@ -1,0 +1,66 @@
+"""Sphinx's configuration for `make site`, which renders the manual into build/site.
+
+The Markdown has nothing that only Sphinx understands. The sidebar is the table under "The manual" in README.md.
+"""
+
+import re
+import shutil
+from pathlib import Path
+
+from docutils import nodes
+from sphinx import addnodes
+from sphinx.application import Sphinx
+
+project = "zkboot"
+release = re.findall(r'__version__ = "(.*)"', (Path(__file__).parents[2] / "zkboot/__init__.py").read_text(encoding="utf-8"))[0]
+root_doc = "README"
+include_patterns = ["*.md", "docs/**", "packer/README.md", "terraform/**README.md", "tests/**README.md"]
+exclude_patterns = [".*", "**/.*", "build", "dist"]
+
+extensions = ["myst_parser", "sphinx_copybutton"]
+myst_enable_extensions = ["alert"]
+myst_heading_anchors = 6
+smartquotes = False  # it would turn the -- of a flag into a dash
+suppress_warnings = ["misc.highlighting_failure"]  # some examples leave a part out
+
+html_theme = "furo"
+html_title = f"zkboot {release}"
+html_static_path = ["manual.css"]
+html_css_files = ["manual.css"]
+html_copy_source = False
+html_show_copyright = False
+html_use_index = False
+
+SIDEBAR_ROW = re.compile(r"^\| \*\*(.+?)\*\* \| (.+) \|$", re.MULTILINE)
+PAGE_LINK = re.compile(r"\[([^]]+)\]\(([^)#]+)\.md\)")
+
+
+def add_navigation(app: Sphinx, page: str, source: list[str]) -> None:
+    if page == root_doc:
+        for group, links in SIDEBAR_ROW.findall(source[0].partition("## The manual")[2]):
+            entries = "".join(f"{title[0].upper()}{title[1:]} <{path}>\n" for title, path in PAGE_LINK.findall(links))
+            source[0] += f"\n```{{toctree}}\n:hidden:\n:caption: {group}\n\n{entries}```\n"
+    elif page == "docs/commands":
+        source[0] += "\n```{toctree}\n:hidden:\n:glob:\n\ncommands/*\n```\n"
+    elif not page.startswith("docs/"):
+        # A folder's README need not be in the sidebar.
+        app.env.metadata[page]["orphan"] = True
+
+
+def unlink_folders(app: Sphinx, document: nodes.document) -> None:
+    """A git host lists a folder of the checkout, and the site cannot. Such a link becomes its text, with the folder's path."""
+    for link in list(document.findall(addnodes.pending_xref)):
+        path, absolute_path = app.env.relfn2path(link["reftarget"])
+        if link["refdomain"] != "doc" and Path(absolute_path).is_dir():
+            link.replace_self([*link.children, nodes.Text("" if link.astext() in path else f" ({path} in the checkout)")])
+
+
+def add_front_page(app: Sphinx, error: Exception | None) -> None:
+    if error is None:
+        shutil.copy(app.outdir / "README.html", app.outdir / "index.html")
+
+
+def setup(app: Sphinx) -> None:
+    app.connect("source-read", add_navigation)
+    app.connect("doctree-read", unlink_folders)
+    app.connect("build-finished", add_front_page)
