@@ -11,10 +11,17 @@ from kazoo.exceptions import NoNodeError
 from zkboot.errors import UnknownFact
 from zkboot.loop import quorum_discovery
 from zkboot.migrate import adoption_checks
-from zkboot.migrate.former_settings import SettingsComparison, compare_settings, format_as_terraform, format_as_toml
+from zkboot.migrate.former_settings import (
+    SettingsComparison,
+    compare_settings,
+    format_as_overrides,
+    format_as_terraform,
+    format_as_toml,
+)
 from zkboot.model import ClusterScope, Configuration, Disk, DiskState, LocalNode, Mode, Server, Unknown
 from zkboot.node_protocols import ServerStats
 from zkboot.settings.keys import Aws, Node, Settings, Zookeeper
+from zkboot.settings.loading import load_settings, load_settings_with_origins
 from zkboot.zookeeper.config import zoo_cfg
 from zkboot.zookeeper.protocol import client_session
 
@@ -112,6 +119,41 @@ def test_the_lines_to_add_can_be_read_as_they_are() -> None:
     theirs = {"tickTime": "2000", "autopurge.snapRetainCount": "1", "snapCount": "0500", "commitLogCount": "0500"}
     lines = format_as_toml(compare_settings(theirs, {}, HERE, lambda setting: False).settings_to_add)
     assert tomllib.loads(lines) == {"zookeeper": {"snap_count": 500, "extra": {"commitLogCount": "0500"}}}
+
+
+KERBEROS_RULE = r"-Dzookeeper.security.auth_to_local=RULE:[2:$1@$0](.*@EXAMPLE\.COM)s/@.*//"
+
+
+@pytest.mark.parametrize(
+    ("theirs", "flags", "said"),
+    [
+        ({}, [KERBEROS_RULE, "-Djava.security.krb5.conf=/k"], "jvm_flags = "),
+        ({"superUser": "zoë😀"}, [], "-Dzookeeper.superUser=zoë😀"),
+        ({"snapshotSizeFactor": "0.5"}, [], '"0.5"'),
+        ({"4lw.commands.whitelist": "stat, reqs"}, [], '= "stat"'),
+        ({"zookeeper.forceSync": "no", "zookeeper.enforceQuota": "true", "a b": "c"}, [], "is left out"),
+        ({"quorum.auth.kerberos.servicePrincipal": "a\\b"}, [], "cannot be kept"),
+        ({}, ["-Djute.maxbuffer=10"], "cannot be kept"),
+        ({}, ["-Xmx128M", "-XX:MaxHeapSize=300m"], 'heap = "300m"'),
+        ({}, ["-XX:MaxRAMPercentage=75"], "the heap was set by -XX:MaxRAMPercentage=75"),
+    ],
+)
+def test_zkboot_accepts_every_line_that_it_prints(tmp_path: Path, theirs: dict[str, str], flags: list[str], said: str) -> None:
+    found = compare_settings({**THEIRS, **theirs}, {}, HERE, lambda setting: False, flags)
+    lines = format_as_toml(found.settings_to_add)
+    assert said in "\n".join([lines, *found.obstacles, *found.change_notices])
+    (file := tmp_path / "zkboot.toml").write_text(f'cluster = "orders"\naws.bucket = "example"\n{lines}')
+    loaded = load_settings_with_origins(str(file), {})
+    assert load_settings(str(file), format_as_overrides(found.settings_to_add)) == loaded.settings
+    again = compare_settings(
+        {**THEIRS, **theirs}, {}, loaded.settings, lambda name: loaded.describe_origin(name) != "default", flags
+    )
+    assert not again.settings_to_add
+
+
+def test_terraform_gets_neither_a_template_nor_the_old_machines_heap() -> None:
+    assert format_as_terraform({"zookeeper.heap": "30720m"}) == ""
+    assert '"$${home}%%{"' in format_as_terraform({"zookeeper.extra.kinit": "${home}%{"})
 
 
 def test_what_the_operator_has_written_counts_and_is_said() -> None:

@@ -4,6 +4,7 @@ The module `keys` defines the settings. The modules `validation` and `contradict
 """
 
 import os
+import re
 import tomllib
 from collections.abc import Callable, Container, Mapping
 from typing import Any, NamedTuple
@@ -25,6 +26,9 @@ __all__ = [
 ]
 
 DEFAULT_SETTINGS_PATH = "/etc/zkboot/zkboot.toml"
+MAX_FILE_CHARACTERS = 1 << 20
+# A key with over 100 parts. The time and the memory that tomllib needs grow with the square of that number.
+OVERLONG_KEY_PATTERN = r"""(?m)(?:^|[\[{,])(?:[ \t]*+(?:[\w-]++|"[^"\n]*+"|'[^'\n]*+')[ \t]*+\.){100}"""
 
 
 class LoadedSettings(NamedTuple):
@@ -52,7 +56,7 @@ def load_settings(path: str | None = None, overrides: Mapping[str, str] | None =
 def load_settings_with_origins(path: str | None, overrides: Mapping[str, str]) -> LoadedSettings:
     """Read the settings as `load_settings` does, and also return the origin of each key."""
     path, text = _read_settings_file(path)
-    given_values = _flatten_to_dotted_keys(_parse_toml(path, text))
+    given_values = _parse_toml(path, text)
     access_keys, access_key_problems = aws_keys.extract_access_keys(given_values, overrides)
     given_values.update(
         (key, _parse_override_value(key, value)) for key, value in overrides.items() if key not in aws_keys.KEY_SETTINGS
@@ -92,7 +96,7 @@ def load_settings_with_origins(path: str | None, overrides: Mapping[str, str]) -
 
 def find_missing_required_keys(path: str | None, overrides: Mapping[str, str]) -> tuple[str, ...]:
     """Return the required keys that neither the file nor the overrides set. Raises `SettingsError` if the file is unreadable."""
-    given_values = _flatten_to_dotted_keys(_parse_toml(*_read_settings_file(path)))
+    given_values = _parse_toml(*_read_settings_file(path))
     return tuple(name for name, key in KEYS.items() if key.default is None and name not in given_values and name not in overrides)
 
 
@@ -119,7 +123,7 @@ def _read_settings_file(path: str | None) -> tuple[str, str]:
     path = explicit_path or DEFAULT_SETTINGS_PATH
     try:
         with open(path, encoding="utf-8") as file:
-            return path, file.read().removeprefix("\ufeff")  # some editors begin a file with a byte order mark
+            text = file.read(MAX_FILE_CHARACTERS + 1)
     except FileNotFoundError:
         if explicit_path:
             raise SettingsError(
@@ -130,12 +134,22 @@ def _read_settings_file(path: str | None) -> tuple[str, str]:
         raise SettingsError(f"{path}: the settings cannot be read: {error.strerror}", "run zkboot as root") from error
     except UnicodeDecodeError as error:
         raise SettingsError(f"{path}: the file must be in UTF-8: byte {error.start}: {error.reason}") from error
+    if len(text) > MAX_FILE_CHARACTERS:
+        raise SettingsError(f"{path}: this file is larger than 1 MiB, which is too large for settings", "check the path")
+    # Some editors begin a file with a byte order mark.
+    return path, text.removeprefix("\ufeff")
 
 
 def _parse_toml(path: str, text: str) -> dict[str, Any]:
+    """Return the values of a settings file by dotted key."""
+    too_deep = SettingsError(f"{path}: its lists or tables are nested too deeply for settings", "check the file")
+    if re.search(OVERLONG_KEY_PATTERN, text):
+        raise too_deep
     try:
-        return tomllib.loads(text)
-    except tomllib.TOMLDecodeError as error:
+        return _flatten_to_dotted_keys(tomllib.loads(text))
+    except RecursionError:
+        raise too_deep from None
+    except ValueError as error:
         raise SettingsError(f"{path}: not valid TOML: {error}") from error
 
 
@@ -162,7 +176,7 @@ def _parse_override_value(key: str, text: str) -> Any:
         return text
     try:
         return tomllib.loads(f"value = {text}")["value"]
-    except tomllib.TOMLDecodeError:
+    except (ValueError, RecursionError):
         return text
 
 

@@ -16,7 +16,7 @@ from zkboot.settings import sizing
 from zkboot.settings.loading import Settings
 from zkboot.stream.buckets import BackupBuckets
 from zkboot.text import format_duration
-from zkboot.upkeep import backup_copies, due_checks, lease, prune, quarantine_cleanup, schedule
+from zkboot.upkeep import backup_copies, copy_ahead, due_checks, lease, prune, quarantine_cleanup, schedule
 from zkboot.upkeep.backup_creation import create_and_verify_backup
 from zkboot.upkeep.inventory import find_stream_gap, list_own_backups, update_age_file, was_drilled
 from zkboot.upkeep.lease import try_or_log
@@ -175,6 +175,8 @@ def maintain_copies(world: World, buckets: BackupBuckets, settings: Settings, ou
         copies = backup_copies.list_own_copies(buckets, settings, backups, log)
     gap = "" if outcome.backup_created else backup_copies.find_stream_gap_in_either_bucket(buckets, backups, copies, log)
     update_age_file(settings, copies, gap, backups)
+    warn_of_lost_writes = partial(copy_ahead.warn_of_writes_left_in_copy, world, buckets, settings, log)
+    try_or_log("it is unknown whether the copy bucket has lost writes", warn_of_lost_writes, log)
     if not gap or gap == outcome.stream_gap or outcome.acting_node:
         return ""
     return gap if schedule.seconds_overdue_after_stream_gap(backups) >= 0 else ""

@@ -4,7 +4,7 @@ import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import pytest
 from kazoo.client import KazooClient
@@ -16,13 +16,17 @@ from tests.lab.zk_data import write_snapshot
 from tests.servers.backup.ensemble import BackupNode, client, write_identity_znode
 from tests.servers.backup.restore_target import EPOCH_FLOOR, NEXT_IDENTITY, RESTORE_NAME, RestoreTarget
 from zkboot.backup.manifest import Manifest
-from zkboot.errors import ZkbootError
+from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.migrate.backup_import import import_as_backup
 from zkboot.migrate.snapshot_conversion import ImportRequest
 from zkboot.model import Configuration, Mode
+from zkboot.model.acls import UNREADABLE_ACL
+from zkboot.node_protocols import NO_TLS
 from zkboot.restore import datadir_export, drill
+from zkboot.zookeeper.config.zoo_cfg import compute_super_digest
 from zkboot.zookeeper.data import acl_repair
 from zkboot.zookeeper.file_formats import data_files, snapshot_editor, snapshot_parser
+from zkboot.zookeeper.protocol.acl_requests import NodeAcls
 
 pytestmark = pytest.mark.slow
 
@@ -211,6 +215,63 @@ def test_ruined_znodes_are_found_and_repaired_as_the_manual_says(place: BackupNo
     expect_right_acls(place.machine)
     place.typed()
     run_drill(place, place.newest())
+
+
+def test_lost_acls_are_found_before_and_after_a_restart(place: BackupNode, files: Files) -> None:
+    machine, lost = place.machine, tuple(sorted(files.ruined_paths))
+    acls = NodeAcls(machine.settings, NO_TLS, lambda: "a newer password", lambda: PASSWORD)
+    machine.disk.write_server_config(compute_super_digest(PASSWORD), False)
+    copy_to(machine, files.ruined)
+    machine.server.start()
+    machine.wait_for(Mode.LEADER)
+    assert acls.read_acls(machine.address, [*lost, "/deleted"]) == dict.fromkeys(lost, UNREADABLE_ACL)
+    assert acls.find_lost_paths() == lost
+
+    machine.kill()
+    machine.start()
+    machine.wait_for(Mode.LEADER)
+    served = acls.read_acls(machine.address, lost)
+    assert acls.find_lost_paths() == lost and not any(acl.entries for acl in served.values())
+    right = {path: acl._replace(entries=tuple((one.perms, *one.id) for one in ACLS[path])) for path, acl in served.items()}
+    assert acls.rewrite_acls(machine.address, right) == list(lost)
+    assert acls.find_lost_paths() == ()
+    expect_right_acls(machine)
+
+    # Everybody may read these ACLs, but sees "x" in place of each digest.
+    with pytest.raises(UnknownFact, match="does not accept the super password"):
+        NodeAcls(machine.settings, NO_TLS, lambda: "wrong", lambda: None).read_acls(machine.address, ["/tenant-0"])
+
+
+def test_a_repair_keeps_every_newer_write(place: BackupNode, files: Files, monkeypatch: pytest.MonkeyPatch) -> None:
+    machine, newer = place.machine, ACLS["/tenant-1"]
+    acls = NodeAcls(machine.settings, NO_TLS, lambda: PASSWORD, lambda: None)
+    copy_to(machine, files.fuzzy)
+    machine.start()
+    paths = ["/set-early", "/replaced-early", "/set-late", "/replaced-late"]
+    send = KazooClient.set_acls_async
+    with as_super(machine) as zk:
+
+        def write_as_client(path: str) -> None:
+            if path.startswith("/set"):
+                send(zk, path, newer).get()
+            else:
+                zk.delete(path)
+                zk.create(path, acl=newer)
+
+        def send_after_the_client(session: KazooClient, path: str, *arguments: Any) -> Any:
+            if path in late:
+                late.remove(path)
+                write_as_client(path)
+            return send(session, path, *arguments)
+
+        served = acls.read_acls(machine.address, [zk.create(path, acl=ACLS["/tenant-0"]) for path in paths])
+        for path in paths[:2]:
+            write_as_client(path)
+        late = paths[2:]
+        monkeypatch.setattr(KazooClient, "set_acls_async", send_after_the_client)
+        assert acls.rewrite_acls(machine.address, served) == [] == late
+        assert read_acls(zk, paths) == dict.fromkeys(paths, newer)
+        assert zk.exists("/replaced-early").aversion == 0
 
 
 @pytest.mark.parametrize("ruined", [False, True], ids=["the logs have the ACLs", "ruined before"])

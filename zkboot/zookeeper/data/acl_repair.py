@@ -32,7 +32,6 @@ from zkboot.zookeeper.file_formats.transactions import SET_ACL, SET_DATA_TYPES, 
 AclList = tuple[Acl, ...]
 
 LOST_ACL_PLACEHOLDER: AclList = (Acl(0, "digest", "zkboot:lost-acl"),)  # grants nothing, so only the super user can use the znode
-# Bytes at the end of a snapshot that hold all of its seals.
 
 
 # --- choosing a snapshot

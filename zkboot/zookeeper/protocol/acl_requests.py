@@ -11,7 +11,7 @@ from kazoo.security import ACL, READ_ACL_UNSAFE, Id
 from zkboot import files
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.model.acls import UNREADABLE_ACL, ServedAcl
-from zkboot.node_protocols import TlsApi
+from zkboot.node_protocols import AclsApi, TlsApi
 from zkboot.settings.keys import Settings
 from zkboot.text import quote_for_shell
 from zkboot.zookeeper.data import acl_repair, lost_acls
@@ -25,7 +25,7 @@ LOG_POLL_SECONDS = 0.05
 IMPOSSIBLE_VERSION = -2
 
 
-class NodeAcls:
+class NodeAcls(AclsApi):
     """The implementation of `AclsApi` with this node's files and real servers."""
 
     def __init__(self, settings: Settings, tls: TlsApi, password: PasswordFetcher, former_password: PasswordFetcher) -> None:
