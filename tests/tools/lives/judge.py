@@ -1,0 +1,146 @@
+"""Draws the point that a question asks for, and judges the parts that all answers share: the state, its age, and refusals."""
+
+import re
+from collections.abc import Mapping
+from math import inf
+from random import Random
+from typing import Any, NamedTuple
+
+from tests.lab.stream import BACKUPS_PREFIX
+from tests.tools.lives.cluster import Cluster
+from tests.tools.lives.life import Answer, Life
+from tests.tools.lives.oracle import Holdings, require
+from tests.tools.lives.stores import DAY, HOUR, MINUTE, Bucket
+from tests.tools.lives.tree import State, Tree, Znode
+from zkboot.text import format_time_with_ms
+
+AGE_PATTERN = re.compile(r"([-0-9.]+) (s|min|h|d) (?:ago|old)")
+SECONDS_PER_UNIT = {"s": 1, "min": MINUTE, "h": HOUR, "d": DAY}
+S3_PRECISION_SECONDS = 2.0  # an age is the difference of two times that have whole seconds
+
+
+class Question(NamedTuple):
+    """The cluster, the bucket and the point that an operator asks about."""
+
+    cluster: Cluster
+    bucket: Bucket
+    holdings: Holdings  # before the command, which may change the bucket
+    asked_at: float
+    expected: State
+    point: str = ""  # the time or the zxid as it is typed; "" for the latest data
+    time: float = inf  # the time in `point`, if it is one
+
+    def flags(self, point_flag: str = "--before") -> str:
+        point = f" {point_flag} {self.point}" if self.point else ""
+        place = f" --from s3://{self.bucket.name}/{BACKUPS_PREFIX} --of {self.cluster.id}"
+        return point if self.bucket is self.cluster.primary else point + place
+
+
+def ask_for_latest(cluster: Cluster, bucket: Bucket) -> Question:
+    return Question(cluster, bucket, cluster.oracle.find_holdings(bucket, cluster.id), cluster.clock.time + 1, cluster.state)
+
+
+def draw_place(life: Life, random: Random) -> Question:
+    """Return a question for the latest data in one of the buckets."""
+    chance = random.random()
+    if life.copy is None or chance < 0.6:
+        return ask_for_latest(life.cluster, life.cluster.primary)
+    return ask_for_latest(life.other if life.other.record and chance > 0.85 else life.cluster, life.copy)
+
+
+def draw_point(question: Question, random: Random) -> Question:
+    """Return the question for a zxid or a time. Most points are recent enough for the stream."""
+    cluster = question.cluster
+    now = cluster.clock.time
+    oldest = now - cluster.settings.backup.stream_days * DAY if random.random() < 0.7 else 0.0
+    periods = [period for period in cluster.timeline.periods if period.ended > max(oldest, period.began)]
+    state, began, ended = periods[int(random.random() * len(periods))]
+    if random.random() < 0.4 and state.parent:
+        return question._replace(expected=state.parent, point=hex(state.zxid))
+    began = max(began, oldest) + 0.001
+    ended = max(min(ended, now), began)
+    time = round(random.choice((began, ended, random.uniform(began, ended))), 3)
+    (expected,) = cluster.timeline.states_during(time, time)
+    return question._replace(expected=expected, point=format_time_with_ms(time), time=time)
+
+
+def find_clock_error(life: Life, time: float) -> float:
+    """Return by how many seconds a leader's wrong clock can have shifted this time."""
+    near = (wrong for wrong in life.wrong_clocks if wrong.began - abs(wrong.error) <= time <= wrong.ended + abs(wrong.error))
+    return max((abs(wrong.error) for wrong in near), default=0.0)
+
+
+def is_answerable(life: Life, question: Question) -> bool:
+    """Whether the bucket has all that the exact answer needs."""
+    before = question.time - S3_PRECISION_SECONDS
+    return question.holdings.can_restore(question.expected, before) and not find_clock_error(life, question.time)
+
+
+def is_rightly_refused(life: Life, question: Question, answer: Answer) -> bool:
+    """Whether the command has failed. That is right only if the bucket lacks something, or if the error names real damage."""
+    if answer.error is None:
+        return False
+    bucket = question.bucket
+    life.counts["refusals"] += 1
+    if bucket.is_reachable and not any(key.rpartition("/")[2] in answer.text for key in bucket.damage_read):
+        require(not is_answerable(life, question), "needless refusal", f"the bucket can restore {question.expected}")
+    return True
+
+
+def find_state(question: Question, zxid: int) -> State:
+    """Return the state that an answer means by a zxid. The zxid of an import can also be one of the cluster's own."""
+    had = [period.state for period in question.cluster.timeline.periods]
+    candidates = [*question.expected.ancestry(), *had, *question.cluster.state.ancestry()]
+    state = next((state for state in candidates if state.zxid == zxid), None)
+    require(state, "wrong data", f"the cluster never had {zxid:#x}")
+    assert state
+    return state
+
+
+def judge_state(life: Life, question: Question, answer: Answer, state: State, gap: object) -> None:
+    """Require that the answer's state is the one that was asked for, or that the answer rightly says what is missing."""
+    expected = question.expected
+    clock_error = find_clock_error(life, question.time)
+    timeline = question.cluster.timeline
+    allowed = timeline.states_during(question.time - clock_error, question.time + clock_error) if clock_error else [expected]
+    judge_printed_ages(life, question, answer, state)
+    if any(map(state.has_data_of, allowed)):
+        life.counts["exact answers"] += 1
+    else:
+        life.counts["answers with a gap"] += 1
+        detail = f"the answer is {state}, and the truth is {expected}"
+        require(not is_answerable(life, question), "needless gap" if gap else "wrong data", detail)
+        # An answer about the latest data says by its age what is missing.
+        require(gap or not question.point or "WARNING" in answer.text, "silent gap", detail)
+        is_earlier = state in timeline.states_during(0, question.time + clock_error) or state in expected.ancestry()
+        require(is_earlier, "wrong data", detail)
+    if question.bucket is life.cluster.primary and sum(question.time < time < question.asked_at for time in life.moves) % 2:
+        require(gap or "WARNING" in answer.text, "wrong lineage", f"at {question.point} the clients used {life.other.id}")
+
+
+def judge_printed_ages(life: Life, question: Question, answer: Answer, state: State) -> None:
+    if age := AGE_PATTERN.search(answer.text):
+        unit = SECONDS_PER_UNIT[age[2]]
+        # Days are rounded from rounded hours, and hours from rounded minutes.
+        judge_age(life, question, state, float(age[1]) * unit, rounding=0.53 * unit)
+
+
+def judge_age(life: Life, question: Question, state: State, age: float, rounding: float = 0.0) -> None:
+    """Require that the cluster had the state's data that many seconds before the question."""
+    life.counts["ages"] += 1
+    time = question.asked_at - age
+    margin = rounding + S3_PRECISION_SECONDS + find_clock_error(life, state.time_ms / 1000)
+    then = question.cluster.timeline.states_during(time - margin, time + margin)
+    is_true = any(map(state.has_data_of, then)) or abs(state.time_ms / 1000 - time) <= margin
+    require(is_true and age >= 0, "wrong age", f"{age:.0f} s ago the cluster had {then[-1:]}, not {state}")
+
+
+def convert_znodes(znodes: Mapping[str, Any]) -> Tree:
+    """Convert zkboot's znodes into the model's."""
+    return {path: Znode(znode.data_or_none, znode.acl, *znode.stat) for path, znode in znodes.items()}
+
+
+def judge_tree(tree: Tree, expected: Tree) -> None:
+    for path in sorted(tree.keys() | expected.keys()):
+        if tree.get(path) != expected.get(path):
+            require(False, "wrong tree", f"{path} is {tree.get(path)}, and was {expected.get(path)}")

@@ -1,0 +1,130 @@
+"""A life: two regions, their clients, the timers, and an operator who types commands."""
+
+import io
+import json
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import contextmanager, redirect_stderr, redirect_stdout
+from dataclasses import dataclass
+from typing import Any, NamedTuple
+
+from tests.lab.stream import BACKUPS_PREFIX
+from tests.tools.lives.cluster import Cluster
+from tests.tools.lives.limits import limit_steps
+from tests.tools.lives.oracle import Oracle, require
+from tests.tools.lives.stores import BIRTH, DAY, Bucket, Clock
+from tests.tools.lives.tree import State
+from zkboot.cli.parser import parse_command_line
+from zkboot.errors import ZkbootError
+from zkboot.text import format_time
+
+LIFETIME_SECONDS = 60 * DAY
+
+
+class Shape(NamedTuple):
+    voter_count: int = 1
+    has_copy_bucket: bool = False
+
+
+class WrongClock(NamedTuple):
+    """The true times between which a leader's clock was wrong, and by how many seconds."""
+
+    began: float
+    ended: float
+    error: float
+
+
+@dataclass
+class Answer:
+    """The outcome of a command."""
+
+    text: str = ""
+    json_text: str = ""  # what it would have printed with --json
+    result: Any = None  # the object that it has printed, or the plan of a restore
+    state: State | None = None  # the data that it has given to a server
+    error: ZkbootError | None = None
+
+    @property
+    def objects(self) -> list[Any]:
+        return [json.loads(line) for line in self.json_text.splitlines()]
+
+
+class Life:
+    def __init__(self, root: str, shape: Shape) -> None:
+        self.root = root
+        self.clock = Clock()
+        self.oracle = Oracle()
+        self.copy = Bucket("copy-bucket", self.clock) if shape.has_copy_bucket else None
+        # The clients use `cluster`. `other` is the other region's cluster, which has no record before the first move.
+        self.cluster = Cluster("east", root, self.clock, self.oracle, shape.voter_count, self.copy)
+        self.other = Cluster("west", root, self.clock, self.oracle, shape.voter_count, self.copy)
+        self.moves: list[float] = []
+        self.wrong_clocks: list[WrongClock] = []
+        self.imported = State()
+        self.story: list[str] = []
+        self.counts = Counter[str]()
+        # These two belong to the command that is running.
+        self.host = self.cluster
+        self.answer = Answer()
+
+    def tell(self, text: str) -> None:
+        self.story.append(f"day {(self.clock.time - BIRTH) / DAY:4.1f}  {format_time(self.clock.time)}  {text}")
+
+    @contextmanager
+    def running_zkboot(self, cluster: Cluster, title: str) -> Iterator[Answer]:
+        """Run the block as a command on the cluster's worker, and collect its answer."""
+        self.tell(f"{cluster.id}$ {title}")
+        self.host = cluster
+        self.answer = answer = Answer()
+        for bucket in cluster.buckets:
+            bucket.damage_read.clear()
+        with io.StringIO() as output, redirect_stdout(output), redirect_stderr(output), limit_steps():
+            try:
+                yield answer
+            except ZkbootError as error:
+                answer.error = error
+                print(error)
+            answer.text = output.getvalue()
+        self.story += [f"    {line}" for line in answer.text.splitlines()]
+
+    def type(self, command: str, cluster: Cluster | None = None) -> Answer:
+        self.clock.sleep(1)
+        with self.running_zkboot(cluster or self.cluster, f"zkboot {command}") as answer:
+            options = parse_command_line(command.split())
+            options.definition(options)
+        return answer
+
+    def sleep(self, seconds: float) -> None:
+        """Advance the clock. After the 60th day it advances only by moments."""
+        self.clock.sleep(min(seconds, max(BIRTH + LIFETIME_SECONDS - self.clock.time, 1)))
+
+    def pass_time(self, seconds: float) -> None:
+        """Let the running clusters idle. The probes, uploads and timers of that whole time run once, at its end."""
+        running = [cluster for cluster in (self.cluster, self.other) if cluster.members]
+        self.sleep(seconds)
+        for cluster in running:
+            cluster.probe_health()
+            cluster.ship()
+            self._run_backup_timer(cluster)
+
+    def _run_backup_timer(self, cluster: Cluster) -> None:
+        """Run the timer, and require that its prunes and merges keep all that the retention promises."""
+        before = [self.oracle.find_holdings(bucket, cluster.id, trusting=True) for bucket in cluster.buckets]
+        self.type("backup --scheduled", cluster)
+        rules = cluster.settings.backup
+        now = self.clock.time
+        for bucket, held in zip(cluster.buckets, before, strict=True):
+            left = self.oracle.find_holdings(bucket, cluster.id, trusting=True)
+            deleted = [backup for backup in held.backups if f"{BACKUPS_PREFIX}{backup.name}.tar.gz" not in bucket.objects]
+            if not deleted and held.streamed <= left.streamed:
+                continue
+            self.counts["prunes"] += 1
+            for backup in deleted:
+                newer_count = sum(key.endswith(".verified.json") and key > BACKUPS_PREFIX + backup.name for key in bucket.objects)
+                is_expired = now - backup.made_at >= rules.keep_days * DAY - 1 and newer_count >= rules.keep_count
+                require(is_expired, "pruned too much", f"{bucket.name} has lost backup {backup.name}")
+            window_start = now - min(rules.stream_days, rules.keep_days) * DAY
+            for state, began, ended in cluster.timeline.periods:
+                time = max(began, window_start)
+                if min(ended, now) > time and not bucket.damage_read and held.can_restore(state, time):
+                    require(left.can_restore(state, time), "pruned too much", f"{bucket.name} cannot restore {state} any more")

@@ -1,0 +1,218 @@
+"""The questions about the past. Each types a command, and holds its answer against the oracle."""
+
+import base64
+import re
+from pathlib import Path
+from random import Random
+
+from tests.lab.stream import STREAMS_PREFIX
+from tests.tools.lives import judge
+from tests.tools.lives.judge import Question
+from tests.tools.lives.life import Answer, Life
+from tests.tools.lives.member import list_files
+from tests.tools.lives.oracle import require
+from tests.tools.lives.stores import HOUR, MINUTE
+from tests.tools.lives.tree import CREATES, DELETES, Op, State, is_in_subtree, list_children
+from zkboot.restore import subtree_restore
+from zkboot.text import format_time_with_ms
+from zkboot.zookeeper.file_formats import txnlog
+from zkboot.zookeeper.file_formats.znode_tree import Subtree
+
+EVENT_NAMES = {
+    **dict.fromkeys(CREATES, "created"),
+    **dict.fromkeys(DELETES, "deleted"),
+    Op.SET_DATA: "changed",
+    Op.SET_ACL: "ACLs changed",
+}
+
+
+def draw_question(life: Life, random: Random) -> Question:
+    question = judge.draw_place(life, random)
+    return judge.draw_point(question, random) if random.random() < 0.8 else question
+
+
+def show(life: Life, random: Random) -> None:
+    question = draw_question(life, random)
+    path = random.choice([*question.expected.tree, "/a"])
+    answer = life.type(f"show {path}{question.flags()}")
+    if judge.is_rightly_refused(life, question, answer):
+        return
+    (shown,) = answer.objects
+    state = judge.find_state(question, int(shown["zxid"], 16))
+    judge.judge_state(life, question, answer, state, shown["gap"])
+    expected: dict[str, object] = {"data": None}
+    if znode := state.tree.get(path):
+        expected = {
+            "data": base64.b64encode(znode.data or b"").decode(),
+            "children": sorted(child.rpartition("/")[2] for child in list_children(state.tree, path)),
+            "acl": [{"perms": perms, "scheme": scheme, "id": name} for perms, scheme, name in znode.acl],
+            "kind": znode.kind,
+            "created": hex(znode.czxid),
+            "changed": hex(znode.mzxid),
+            "version": znode.version,
+        }
+    require(shown == shown | expected, "wrong tree", f"{path} was {expected}")
+    require(shown["time"] in (None, format_time_with_ms(state.time_ms / 1000)), "wrong age", f"{state} has another time")
+
+
+def history(life: Life, random: Random) -> None:
+    """Require that each listed change is true, and that each other change is in a named gap or before the first backup."""
+    question = judge.draw_place(life, random)
+    since = judge.draw_point(question, random) if random.random() < 0.5 else question
+    top = random.choice(("/", "/", "/a"))
+    answer = life.type(f"history {top} --below{since.flags('--since')}")
+    if judge.is_rightly_refused(life, question, answer):
+        return
+    chain = answer.result.chain
+    end = judge.find_state(question, chain.last_zxid)
+    judge.judge_state(life, question, answer, end, chain.gap_reason)
+    unexplained = {(event["zxid"], event["path"], event["event"]) for event in answer.objects if event["zxid"] != "0x0"}
+    holdings = question.holdings
+    for state in end.ancestry():
+        changes = {(hex(state.zxid), write.path, EVENT_NAMES[write.op]) for write in state.writes}
+        omitted = [change for change in changes - unexplained if is_in_subtree(change[1], top) and "/zkboot-" not in change[1]]
+        unexplained -= changes
+        if omitted and state.parent and _is_since(life, since, state):
+            is_in_gap = any(gap.after_zxid < state.zxid <= gap.last_zxid for gap in answer.result.gaps)
+            require(is_in_gap or state.zxid <= chain.manifest.last, "silent gap", f"history omits {min(omitted)}")
+            is_readable = state in holdings.streamed and holdings.can_restore(state.parent)
+            require(not is_readable, "needless gap", f"history omits {min(omitted)}")
+    require(not unexplained, "wrong history", f"{sorted(unexplained)[:1]} is not in the past of {end}")
+
+
+def _is_since(life: Life, since: Question, state: State) -> bool:
+    if since.point.startswith("0x"):
+        return state.zxid >= int(since.point, 16)
+    return not since.point or state.time_ms / 1000 >= since.time + judge.find_clock_error(life, since.time)
+
+
+def top(life: Life, random: Random) -> None:
+    question = judge.draw_place(life, random)
+    since = judge.draw_point(question, random) if random.random() < 0.5 else question
+    answer = life.type(f"top{since.flags('--since')}")
+    if judge.is_rightly_refused(life, question, answer):
+        return
+    (usage,) = answer.objects
+    state = judge.find_state(question, int(usage["zxid"], 16))
+    judge.judge_state(life, question, answer, state, usage["gap"])
+    # `top` says "about", because it can count a write twice that was made during the backup's snapshot.
+    margin = life.oracle.writes_during_snapshots[answer.result.chain.manifest.first]
+    require(abs(usage["znodes"] - len(state.tree)) <= margin, "wrong tree", f"{state} has {len(state.tree)} znodes")
+
+
+def backups(life: Life, random: Random) -> None:
+    question = judge.draw_place(life, random)
+    answer = life.type(f"backups{question.flags()}")
+    if judge.is_rightly_refused(life, question, answer):
+        return
+    holdings = life.oracle.find_holdings(question.bucket, question.cluster.id, trusting=True)
+    rows = {row["name"]: row for row in answer.objects}
+    for backup in holdings.backups:
+        row = rows.get(backup.name, {})
+        require(row.get("zxid") == hex(backup.state.zxid) and not row["damaged"], "wrong listing", f"{backup} is {row}")
+        judge.judge_age(life, question, backup.state, row["age"])
+        if stream := row.get("stream"):
+            end = judge.find_state(question._replace(expected=backup.state), int(stream["zxid"], 16))
+            require(holdings.can_restore(end), "wrong listing", f"the stream does not reach {end}")
+            if stream["age"] is not None:
+                judge.judge_age(life, question, end, stream["age"])
+
+
+def drill(life: Life, random: Random) -> None:
+    """Require that a drill takes the newest data, and that damage which it reads fails it and makes a backup due."""
+    cluster = life.cluster
+    bucket = cluster.primary
+    question = judge.ask_for_latest(cluster, bucket)
+    answer = life.type("verify --drill --scheduled")
+    if not bucket.is_reachable or not (answer.error or answer.state):
+        return
+    has_read_damage = any(not key.endswith(".json") for key in bucket.damage_read)
+    if not answer.error:
+        assert answer.state
+        judge.judge_state(life, question, answer, answer.state, gap="")
+        segments = (bucket.originals[key] for key in bucket.damage_read if key.startswith(STREAMS_PREFIX))
+        lost = {state for segment in segments for state in life.oracle.read_segment(segment)}
+        is_cut = any(state.parent is answer.state and state in lost for state in cluster.state.ancestry())
+        require(not is_cut, "drill passed over damage", f"it has read {sorted(bucket.damage_read)}")
+        return
+    require(bucket.damage_read or not judge.is_answerable(life, question), "needless refusal", "the drill has read no damage")
+    if has_read_damage:
+        life.counts["failed drills"] += 1
+        known_damage = set(bucket.damage_read)
+        life.clock.sleep(HOUR + 20 * MINUTE)
+        life.pass_time(0)
+        if known_damage >= bucket.originals.keys():
+            is_safe = life.oracle.find_holdings(bucket, cluster.id).can_restore(cluster.state)
+            require(is_safe, "no backup after damage", f"{cluster.state} cannot be restored")
+
+
+def plan_restore(life: Life, random: Random) -> None:
+    type_restore(life, random, "--dry-run")
+
+
+def type_restore(life: Life, random: Random, flags: str) -> None:
+    """Type a restore of the whole cluster: to a point, to the latest data, or to a named backup."""
+    question = draw_question(life, random)
+    if question.cluster is not life.cluster:
+        flags = "--dry-run --clients-stay-here"
+    named = question.holdings.backups
+    if named and random.random() < 0.25:
+        backup = random.choice(named)
+        question = judge.ask_for_latest(question.cluster, question.bucket)._replace(expected=backup.state)
+        flags += f" {backup.name}"
+    judge_restore(life, question, life.type(f"restore{question.flags()} --replace-live {flags}"))
+
+
+def judge_restore(life: Life, question: Question, answer: Answer) -> None:
+    if not judge.is_rightly_refused(life, question, answer):
+        state = answer.state or judge.find_state(question, answer.result.last_zxid)
+        require(state.zxid == answer.result.last_zxid, "wrong files", f"the seed has {state}")
+        if re.search("nothing (was|is) lost|no write is lost", answer.text, re.IGNORECASE):
+            judge_lossless(life, state, question.expected)
+        judge.judge_state(life, question, answer, state, answer.result.gap_reason)
+
+
+def judge_lossless(life: Life, restored: State, acknowledged: State) -> None:
+    life.counts["lossless restores"] += 1
+    require(acknowledged in restored.ancestry(), "false proof", f"{restored} lacks {acknowledged}, which was acknowledged")
+
+
+def export(life: Life, random: Random) -> None:
+    question = draw_question(life, random)
+    folder = Path(life.root, f"export-{len(life.story)}", "version-2")
+    answer = life.type(f"restore --to {folder.parent}{question.flags()}")
+    if judge.is_rightly_refused(life, question, answer):
+        return
+    ((zxid, name),) = re.findall(r"up to transaction (\w+), from backup (\w+)", answer.text)
+    state = life.oracle.load_folder(folder, life.oracle.backups[name])
+    require(hex(state.zxid) == zxid, "wrong files", f"the folder has {state}")
+    judge.judge_state(life, question, answer, state, gap="Nothing later" in answer.text)
+    ((snapshot_zxid, snapshot),) = list_files(folder, "snapshot")
+    replayed = Subtree("/")
+    with open(snapshot, "rb") as file:
+        replayed.load_snapshot(file, snapshot.name)
+    for _, log in list_files(folder, "log"):
+        for record in txnlog.read_log(str(log), 1 << 20):
+            if record.zxid > snapshot_zxid:
+                replayed.apply_transaction(record, log.name)
+    judge.judge_tree(judge.convert_znodes(replayed.znodes), state.tree)
+
+
+def plan_path_restore(life: Life, random: Random) -> None:
+    """Judge the past znodes that `restore --path` would write. Their counters may be those of a later time."""
+    cluster = life.cluster
+    question = judge.draw_point(judge.ask_for_latest(cluster, cluster.primary), random)
+    path = random.choice(["/", random.choice(list(question.expected.tree))])
+    with life.running_zkboot(cluster, f"zkboot restore --path {path}{question.flags()} --dry-run") as answer:
+        place = cluster.build_world(), cluster.open_buckets().primary, cluster.settings
+        past = subtree_restore.make_past_subtree_reader(*place, question.point)(path)
+        print(subtree_restore.describe_restore_point(past))
+    if judge.is_rightly_refused(life, question, answer):
+        return
+    state = judge.find_state(question, past.last_zxid)
+    judge.judge_state(life, question, answer, state, past.gap_reason)
+    tree = judge.convert_znodes(past.tree)
+    expected = {name: znode for name, znode in state.tree.items() if is_in_subtree(name, path)}
+    for name in expected.keys() & tree.keys():
+        expected[name] = expected[name]._replace(counter=max(expected[name].counter, tree[name].counter))
+    judge.judge_tree(tree, expected)
