@@ -4,6 +4,7 @@ import os
 from contextlib import suppress
 from itertools import count
 from random import Random
+from shutil import rmtree
 from types import SimpleNamespace
 from typing import Any
 
@@ -52,6 +53,7 @@ class Cluster:
         self.state = State()
         self.timeline = Timeline()
         self.leader_clock_error = 0.0
+        self.terminations: list[tuple[float, str]] = []  # as Auto Scaling lists them
         self._roots = (f"{root}/{name}-{number}" for number in count())
         self._last_launched: Member | None = None
 
@@ -138,6 +140,7 @@ class Cluster:
         self.members.append(member)
 
     def terminate(self) -> None:
+        self.terminations += [(self.clock.time, f"Terminating EC2 instance: i-{member.server_id}") for member in self.members]
         self.members = []
         self._last_launched = None
 
@@ -174,6 +177,7 @@ class Cluster:
         summary = backups.describe_backup(source)
         backups.download_to_quarantine(source, "restored", self.identity, 1, lambda message: None, lambda: None)
         os.rename(f"{seed.node.state_dir}/archive/restored/data/version-2", seed.folder)
+        rmtree(f"{seed.node.state_dir}/archive")
         state = self.oracle.load_folder(seed.folder, self.oracle.backups[summary.name])
         require(state.zxid == summary.zxid, "wrong files", f"{source} was restored up to {state}")
         margin = MAX_UNSEEN_GENERATIONS if parse_restore_source(source).location else 1

@@ -1,4 +1,4 @@
-"""What happens to a cluster. Each event draws its details from its own random numbers, and does nothing where it cannot happen."""
+"""What happens to a cluster. Each event draws its details from its own seed, and does nothing where it cannot happen."""
 
 from pathlib import Path
 from random import Random

@@ -167,7 +167,7 @@ def judge_restore(life: Life, question: Question, answer: Answer) -> None:
     if not judge.is_rightly_refused(life, question, answer):
         state = answer.state or judge.find_state(question, answer.result.last_zxid)
         require(state.zxid == answer.result.last_zxid, "wrong files", f"the seed has {state}")
-        if re.search("nothing (was|is) lost|no write is lost", answer.text, re.IGNORECASE):
+        if re.search("nothing (was|is) lost|no write is lost|has (its )?every write", answer.text, re.IGNORECASE):
             judge_lossless(life, state, question.expected)
         judge.judge_state(life, question, answer, state, answer.result.gap_reason)
 

@@ -19,7 +19,7 @@ from tests.tools.lives.life import Life
 from tests.tools.lives.oracle import Backup, require
 from tests.tools.lives.tree import pack_snapshot
 from zkboot import cli, model, parallel, restore, upkeep
-from zkboot.aws import backup_locations
+from zkboot.aws import backup_locations, scaling_history
 from zkboot.backup import manifest as manifests
 from zkboot.backup import progress
 from zkboot.backup.file_selection import DataFolders, open_consistent_files
@@ -100,6 +100,10 @@ def _replace_machine(life: Life) -> dict[Any, Any]:
         buckets = {bucket.name: bucket for bucket in (*life.cluster.buckets, *life.other.buckets)}
         return BackupRepository(ReadOnlyStore(buckets[location.bucket]), location)
 
+    def fetch_scaling_history(aws: object, region: str, group: str) -> scaling_history.ScalingHistory:
+        cluster = life.cluster if life.cluster.scope.region == region else life.other
+        return scaling_history.ScalingHistory(len(cluster.members), tuple(cluster.terminations))
+
     def plan_cycle(world: object, settings: Any) -> SimpleNamespace:
         unknown = model.Unknown("not asked")
         observation = model.Observation(
@@ -124,6 +128,7 @@ def _replace_machine(life: Life) -> dict[Any, Any]:
         command_support.build_world: lambda settings: life.host.build_world(),
         backup_locations.open_cluster_buckets: lambda *_, **__: life.host.open_buckets(),
         backup_locations.open_read_only_repository: open_read_only_repository,
+        scaling_history.fetch_scaling_history: fetch_scaling_history,
         cycle.plan_cycle: plan_cycle,
     }
 
@@ -159,6 +164,7 @@ def _replace_servers(life: Life) -> dict[Any, Any]:
     return {
         node_facts.read_node_facts: lambda *_: life.host.read_node_facts(),
         node_facts.require_no_divergence: do_nothing,
+        node_facts.require_no_better_acls_elsewhere: do_nothing,
         execution.execute_restore_plan: execute_restore_plan,
         scratch_server.provision_scratch_server: provision_scratch_server,
         snapshot_conversion.convert_to_snapshot: convert_to_snapshot,

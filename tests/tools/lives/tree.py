@@ -1,4 +1,4 @@
-"""A model of ZooKeeper's tree, and of the bytes that a server writes. It shares no code with zkboot, so that it can judge zkboot."""
+"""A model of ZooKeeper's tree, and of the bytes that a server writes. It shares no code with zkboot, which it judges."""
 
 import struct
 import zlib
