@@ -14,6 +14,8 @@ SLOW = (
 LONG = (
     "alone move:serving move-back",
     "alone rehearsal:serving copy-late:serving region-lost",
+    "alone scaled-to-zero copy-refused:serving move",  # the copy proves only the earlier stop
+    "alone copy-refused:serving rehearsal all-terminated",
     "zone-lost",  # and then one more instance may fail
     "broken-request:serving",
     "container majority-dies",

@@ -13,12 +13,11 @@ from tests.tools.sequences.client import Connection
 from tests.tools.sequences.copies import is_marked
 from tests.tools.sequences.events import SOON, at_once
 from tests.tools.sequences.operator import Advice, read
-from tests.tools.sequences.scene import CLIENTS_STAY, CONFIRM, Scene, voters_of
+from tests.tools.sequences.scene import Scene, voters_of
 from tests.tools.sequences.znodes import Tree
 
 # Words in the halts that the manual allows while the bucket is whole
 ONLY_VOTER_IS_STUCK = "is stuck, and no other voter"
-HAS_MOVED = "data was restored"
 COPY_HAS_MORE = "the copy has the newest data"
 
 
@@ -79,19 +78,14 @@ def gets_in(machine: Machine, certificate: Path) -> bool:
 
 
 def of_marks(scene: Scene) -> Iterator[str]:
-    """The cluster that takes the writes must have no mark of a move. If it was taken for silent, one command must mend that."""
-    if not is_marked(scene):
-        return
-    if not scene.may_be_marked:
-        yield "the cluster that takes the writes is marked as moved or as a rehearsal, although it was never silent"
-    elif (typed := scene.living[0].zkboot("restore", CLIENTS_STAY, *CONFIRM)).returncode or is_marked(scene):
-        yield f"`zkboot restore {CLIENTS_STAY}` does not remove the wrong mark: {typed.stdout}"
+    if is_marked(scene):
+        yield "the cluster that takes the writes is marked as moved or as a rehearsal"
 
 
 def may_halt(scene: Scene, advice: Advice) -> bool:
     """Whether the manual allows this halt. After an interruption of both streams, the one to the copy may have resumed first."""
     copy_may_have_more = scene.copy_is_ahead or any(excuse.seconds == math.inf for excuse in scene.excuses)
-    allowed = {ONLY_VOTER_IS_STUCK: True, HAS_MOVED: scene.may_be_marked, COPY_HAS_MORE: copy_may_have_more}
+    allowed = {ONLY_VOTER_IS_STUCK: True, COPY_HAS_MORE: copy_may_have_more}
     return (
         scene.bucket_was_deleted or "--abort" in advice.words or any(allowed[halt] for halt in allowed if halt in advice.message)
     )

@@ -1,7 +1,6 @@
-"""The events of the copy, with the steps of docs/disaster-recovery.md."""
+"""The events of the copy, with the steps of docs/region-lost.md and docs/rehearsals-and-moves.md."""
 
 import math
-import re
 from collections.abc import Callable
 
 from moto.sts.models import sts_backends
@@ -18,10 +17,12 @@ from tests.lab.vault import VAULT_BUCKET, VAULT_REGION
 from tests.tools.sequences import foreign
 from tests.tools.sequences.events import COPY, NO_COPY, End, Struck, at_once, empty_bucket, event, lose, to_zero
 from tests.tools.sequences.model import LAST_SECONDS
-from tests.tools.sequences.scene import CLIENTS_STAY, CONFIRM, LONG, Command, Scene, Stream, Wrong, has_halted
+from tests.tools.sequences.scene import CLIENTS_STAY, CONFIRM, LONG, Command, Scene, Wrong, has_halted
 from zkboot.aws.imds import OBSERVER_GROUP_SUFFIX
 
 MOVES = ("move", "region-lost", "move-back")
+MOVE_CLAIMS = ("nothing was lost", "it has every write")
+MOVE_REFUSALS = ("has no proof that", "was scaled again", "still has or wants instances")
 OWN, PLAIN = "zkboot-lab-there", "zkboot-lab-copies"  # buckets in the other region
 
 
@@ -116,21 +117,12 @@ def all_deleted(scene: Scene, struck: Struck) -> End:
 
 @event("rehearsal", weight=6, needs=[COPY])
 def rehearsal(scene: Scene, struck: Struck) -> End:
-    """The other region restores the copy, writes, and is taken down. Its buckets and parameters stay.
-
-    Only if production sends nothing meanwhile, zkboot may take that for a move, and mark production.
-    """
+    """The other region restores the copy, writes, and is taken down. Its buckets and parameters stay."""
     there = applied(scene, 1)
-    restore(scene, there)
-    note_silence(scene, scene.copy_stream)
+    restore(scene, there, "--rehearsal")
     foreign.fill(there.living[0].address, "rehearsal")
     to_zero(scene, there)
     return None
-
-
-def note_silence(scene: Scene, stream: Stream) -> None:
-    """Call this after another region has restored production's data, which this stream has brought."""
-    scene.may_be_marked |= stream.interrupted or not (scene.was_whole and scene.is_whole())
 
 
 def is_marked(scene: Scene) -> bool:
@@ -146,11 +138,31 @@ def is_marked(scene: Scene) -> bool:
 def move(scene: Scene, struck: Struck) -> End:
     """The steps of "A planned move"."""
     scene.writer.rest()
-    planned = scene.was_whole and not scene.copy_stream.interrupted and not scene.bucket_was_deleted
-    if not planned or f"{VAULT_REGION}-{CLUSTER}" in scene.region.groups:  # over a rehearsal's record, the sessions end
-        scene.excuse(0.0 if planned else scene.copy_stream.may_lack())
+    must_be_proved = scene.was_whole and not scene.copy_stream.interrupted and not scene.bucket_was_deleted
+    # Over a rehearsal's record, the sessions end.
+    if f"{VAULT_REGION}-{CLUSTER}" in scene.region.groups:
+        scene.excuse(0.0)
+    may_lack = scene.copy_stream.may_lack()
+    if not scene.was_whole:
+        scene.excuse(may_lack)
     to_zero(scene, *scene.groups)
-    return go_there(scene, *["--planned-move"] * planned)
+    move_as_planned(scene, applied(scene, scene.size), must_be_proved, may_lack)
+    return None
+
+
+def move_as_planned(scene: Scene, group: Group, must_be_proved: bool, may_lack: float, *more: str) -> None:
+    """Always try `--planned-move`. The copy may lack writes only if zkboot refuses, and the operator accepts the loss."""
+    try:
+        restored = restore(scene, group, "--planned-move", *more)
+    except Wrong as refusal:
+        if must_be_proved or not any(words in str(refusal) for words in MOVE_REFUSALS):
+            raise
+        scene.excuse(may_lack)
+        restore(scene, group, CLIENTS_STAY, *more)
+    else:
+        if not any(words in (restored.output or "") for words in MOVE_CLAIMS):
+            raise Wrong(f"the planned move is not proved, although the old region answers: {restored.output}")
+    scene.move_to(group)
 
 
 @event("region-lost", weight=6, who="all", needs=[COPY])
@@ -158,12 +170,8 @@ def region_lost(scene: Scene, struck: Struck) -> End:
     scene.launches(False)
     at_once(scene.living, Machine.power_cut)
     scene.excuse(scene.copy_stream.may_lack())
-    return go_there(scene)
-
-
-def go_there(scene: Scene, *more: str) -> End:
     there = applied(scene, scene.size)
-    confirm_move(scene, restore(scene, there, *more))
+    restore(scene, there, CLIENTS_STAY)
     scene.move_to(there)
     return None
 
@@ -174,7 +182,9 @@ def move_back(scene: Scene, struck: Struck) -> End:
     home = scene.region.groups[f"{REGION}-{CLUSTER}"]
     observers = scene.region.groups.get(f"{REGION}-{CLUSTER}{OBSERVER_GROUP_SUFFIX}")
     scene.writer.rest()
-    scene.excuse(0.0 if scene.was_whole else scene.copy_stream.may_lack())
+    must_be_proved = scene.was_whole and not scene.copy_stream.interrupted and not scene.bucket_was_deleted
+    may_lack = 0.0 if scene.was_whole else scene.copy_stream.may_lack()
+    scene.excuse(may_lack)
     to_zero(scene, scene.zk)
     scene.end_all()
     scene.region.no_capacity()
@@ -186,8 +196,7 @@ def move_back(scene: Scene, struck: Struck) -> End:
             machine.power_on()
     if not scene.within(LONG, lambda: any(one.answer() or has_halted(one) for one in home.living)):
         raise Wrong("the old region neither serves nor halts")
-    confirm_move(scene, restore(scene, home, "--of", scene.record["cluster_id"], "--replace-live"))
-    scene.move_to(home)
+    move_as_planned(scene, home, must_be_proved, may_lack, "--of", scene.record["cluster_id"], "--replace-live")
     scene.observers = observers
     return None
 
@@ -198,15 +207,14 @@ def restored_elsewhere(scene: Scene, struck: Struck) -> End:
     if scene.bucket_was_deleted or f"{VAULT_REGION}-{CLUSTER}" in scene.region.groups:
         return None
     there = applied(scene, 1)
-    restore(scene, there, "--of", scene.record["cluster_id"])
-    note_silence(scene, scene.stream)
+    restore(scene, there, "--rehearsal", "--of", scene.record["cluster_id"])
     foreign.fill(there.living[0].address, "there")
     there.living[0].zkboot("backup", timeout=LONG)
     return lambda: to_zero(scene, there)
 
 
 def applied(scene: Scene, size: int) -> Group:
-    """Apply the module in the other region. Its instances must halt, unless an earlier rehearsal has passed for a move."""
+    """Apply the module in the other region. Its instances must halt."""
     if (there := scene.region.groups.get(f"{VAULT_REGION}-{CLUSTER}")) is None:
         backup = {VAULT_BUCKET: settings(plain=False), PLAIN: {}, "": {"backup": {"bucket": BUCKET}}}[scene.copy]
         own = deep_merge({**scene.zk.plan.settings, "backup": {}}, backup)
@@ -217,8 +225,6 @@ def applied(scene: Scene, size: int) -> Group:
         admit(scene)
     there.scale(size)
     scene.within(LONG, lambda: len(there.living) == size and any(has_halted(one) or one.answer() for one in there.living))
-    if scene.may_be_marked and any(one.answer() for one in there.living):
-        return there
     if not any(has_halted(one) for one in there.living) or any(one.answer() for one in there.living):
         raise Wrong(f"the instances in {VAULT_REGION} do not halt, although the bucket has production's backups")
     return there
@@ -239,13 +245,3 @@ def restore(scene: Scene, group: Group, *more: str) -> Command:
             break
         words += answers[asked[0]]
     raise Wrong(f"`zkboot {' '.join(words)}` in {group.plan.aws_region} ends with {typed.process.returncode}: {typed.output}")
-
-
-def confirm_move(scene: Scene, restored: Command) -> None:
-    """The old cluster is off. Only if its stream was interrupted, the restore may ask for the operator's word on that."""
-    if not (printed := re.search(rf"`zkboot (restore {CLIENTS_STAY}[^`]*)`", restored.output or "")):
-        return
-    if scene.was_whole and not scene.copy_stream.interrupted:
-        raise Wrong(f"the restore asks for {CLIENTS_STAY}, although its source is provably silent: {restored.output}")
-    if (typed := restored.machine.zkboot(*printed[1].split(), *CONFIRM)).returncode:
-        raise Wrong(f"`zkboot {printed[1]}` ends with {typed.returncode}: {typed.stdout}")

@@ -144,8 +144,6 @@ def is_nothing_left(scene: Scene, plans: dict[Machine, str]) -> bool:
 
 def advised(scene: Scene, plans: dict[Machine, str]) -> Iterator[Advice]:
     for machine, plan in plans.items():
-        if f"add `--from {scene.copy_url}`" in plan and not any(scene.modes().values()):
-            yield Advice(machine, ["zkboot", "restore", "--from", scene.copy_url, "--of", scene.record["cluster_id"]], plan)
         for command, where in PRINTED.findall(plan):
             yield Advice(scene.region.machine(where) if where else machine, shlex.split(command), plan)
 

@@ -96,7 +96,6 @@ class Scene:
         self.revoked: list[Path] = []
         self.bucket_was_deleted = self.majority_has_gone = False
         self.copy_is_ahead = False  # an event has kept the last writes from the first bucket only
-        self.may_be_marked = False  # as moved: another region has restored the data while this cluster was silent
         self._destroyed: set[str] = set()  # the addresses of disks that went without a shutdown
         self._gone: set[str] = set()  # and those that went in any way
         self._records: list[dict[str, Any]] = []  # oldest first
@@ -247,7 +246,7 @@ class Scene:
         newest = self.record["generation"]
         self._records[known:] = [record for record in self._records[known:] if record["generation"] == newest]
         self.backed_up = self.writer.acknowledged + 1
-        self.majority_has_gone, self.may_be_marked = True, False
+        self.majority_has_gone = True
         self.writer.go_on()
 
     def destroy(self, machines: Sequence[Machine]) -> None:
