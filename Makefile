@@ -126,9 +126,10 @@ soak: venv ## Simulate a million random schedules on all cores (continues after 
 	@$(RUN) tests.tools.soak $(ARGS)
 
 .PHONY: mutants
-mutants: venv ## Break the code that protects data, and list what no quick test notices (10 minutes; continues after a stop); SEED=2 COUNT=500 ONLY=restore,upkeep/prune
+mutants: venv ## Break the code that protects data, and list what no quick test notices (10 minutes; continues after a stop); SEED=2 COUNT=500 ONLY=restore,upkeep/prune; GUARDS=1 takes out each safety check
 	@UV_CACHE_DIR=$${XDG_CACHE_HOME:-$$HOME/.cache}/zkboot/uv $(VENV)/bin/uv run --quiet --no-project --python $(VENV)/bin/python \
-	    --with mutmut==3.10.0 python -m tests.tools.mutants $(call option,--seed,SEED) $(call option,--count,COUNT) $(call option,--only,ONLY)
+	    --with mutmut==3.10.0 python -m tests.tools.mutants $(if $(call on,GUARDS),--guards) \
+	    $(call option,--seed,SEED) $(call option,--count,COUNT) $(call option,--only,ONLY)
 
 .PHONY: lint
 lint: venv ## Check rules and format (ruff), layers (import-linter), the names in docstrings, and types (mypy)

@@ -17,7 +17,7 @@ from tempfile import TemporaryDirectory
 import pytest
 
 from tests.lab.cache import CACHE_DIR
-from tests.tools.mutants.drawing import draw, files_in_scope
+from tests.tools.mutants.drawing import draw, files_in_scope, without_each_guard
 from tests.tools.mutants.judging import KILLED, Judge, Verdict
 from tests.tools.mutants.tracing import ROOT, Trace, Tracer
 from tests.tools.report.code import digest
@@ -58,15 +58,17 @@ def main() -> int:
     parser.add_argument("--count", type=int, default=300, help="how many mutants are drawn (default: 300)")
     parser.add_argument("--only", default="", metavar="PATHS", help="beginnings of paths, with commas: restore,zookeeper/disk")
     parser.add_argument("--seconds", type=float, default=4, help="the CPU time of the tests for one mutant (default: 4)")
+    parser.add_argument("--guards", action="store_true", help="take out each guard once, instead of drawing mutants")
     options = parser.parse_args()
     beginnings = [f"zkboot/{path.strip()}" for path in options.only.split(",")]
-    in_scope = files_in_scope()
+    in_scope = files_in_scope(options.guards)
     for beginning in beginnings:
         if not any(file.startswith(beginning) for file in in_scope):
             parser.error(f"no mutated file begins with {beginning}; tests/tools/mutants/drawing.py lists those that are left out")
     if options.count < 1:
         parser.error("--count must be 1 or more")
-    mutants = draw([file for file in in_scope if file.startswith(tuple(beginnings))], options.seed, options.count)
+    files = [file for file in in_scope if file.startswith(tuple(beginnings))]
+    mutants = without_each_guard(files) if options.guards else draw(files, options.seed, options.count)
 
     folder = CACHE_DIR / "mutants" / digest()[:16]
     traces = Results(folder / "traces.jsonl", lambda fields: Trace(**fields))

@@ -1,6 +1,7 @@
 """List the mutants of the code that protects data with mutmut's operators, and draw some of them by a seed."""
 
 import hashlib
+import re
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
@@ -10,7 +11,7 @@ from libcst import matchers
 from libcst.metadata import MetadataWrapper, PositionProvider
 from mutmut.mutation.mutators import mutation_operators
 
-from tests.tools.mutants.tracing import PACKAGES, ROOT, SEARCH_MODULES
+from tests.tools.mutants.tracing import GUARDED_PACKAGES, PACKAGES, ROOT
 
 # These modules do not decide whether data is loaded, set aside, restored, pruned or called complete.
 OUT_OF_SCOPE = (
@@ -46,6 +47,9 @@ OUT_OF_SCOPE = (
 )
 # mutmut's other operators change the wording of a text, or put None where mypy refuses it.
 KINDS = ("operator", "operator.unary", "keyword", "name", "number", "if_expression", "assignment.augmented")
+# A guard is the call of a function with such a name, a `raise` inside such a function, or the `raise` of a refusal.
+GUARD_NAME = re.compile(r"(^|\.)_?(require|refuse|check|confirm|verify|renew|before_commit)\w*$")
+REFUSAL = re.compile(r"raise (\w+\.)?(CommandRefused|Halted|IncompatibleSettings|LeaseTaken|NotEnoughDiskSpace|StaleState)\b")
 MESSAGE = (
     matchers.FormattedString()
     | matchers.Call(func=matchers.Name("log"))
@@ -106,6 +110,15 @@ class Module:
             for child in node.children:
                 yield from self.changes_below(child, function, statement_line)
 
+    def removes_guard(self, change: Change) -> bool:
+        if not isinstance(change.replacement, libcst.Pass):
+            return False
+        statement = self.tree.code_for_node(change.original)
+        if isinstance(change.original, libcst.Raise):
+            # With a cause, the statement only words another error anew.
+            return not change.original.cause and bool(REFUSAL.match(statement) or GUARD_NAME.search(change.function))
+        return bool(GUARD_NAME.search(statement.partition("(")[0]))
+
     def mutant(self, change: Change) -> Mutant:
         source = self.tree.deep_replace(change.original, change.replacement).code
         return Mutant(change.name, self.file, change.function, change.lines, source)
@@ -119,9 +132,15 @@ def functions_of(body: Iterable[libcst.CSTNode], prefix: str = "") -> Iterator[t
             yield from functions_of(node.body.body, f"{prefix}{node.name.value}.")
 
 
-def files_in_scope() -> list[str]:
-    files = (str(path.relative_to(ROOT)) for package in PACKAGES for path in sorted((ROOT / package).rglob("*.py")))
-    return [file for file in (*files, *SEARCH_MODULES) if file not in OUT_OF_SCOPE]
+def files_in_scope(guards: bool) -> list[str]:
+    packages = (*PACKAGES, *GUARDED_PACKAGES) if guards else PACKAGES
+    files = (str(path.relative_to(ROOT)) for package in packages for path in sorted((ROOT / package).rglob("*.py")))
+    return [file for file in files if guards or file not in OUT_OF_SCOPE]
+
+
+def without_each_guard(files: Iterable[str]) -> list[Mutant]:
+    """Return one mutant for each guard of these files, in which that guard is taken out."""
+    return [module.mutant(change) for module in map(Module, files) for change in module.changes if module.removes_guard(change)]
 
 
 def draw(files: Iterable[str], seed: int, count: int) -> list[Mutant]:

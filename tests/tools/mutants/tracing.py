@@ -13,9 +13,11 @@ from coverage import Coverage
 from tests.tools.report.played import Results
 
 ROOT = Path(__file__).parents[3]
-PACKAGES = ("zkboot/actions", "zkboot/backup", "zkboot/restore", "zkboot/upkeep", "zkboot/zookeeper")
-# The search for the backup and the stream that lead to a restore point.
-SEARCH_MODULES = tuple(f"zkboot/stream/{module}.py" for module in ("cutoff_search", "log_tails", "point_in_time", "search"))
+PACKAGES = tuple(
+    f"zkboot/{name}" for name in ("actions", "backup", "loop", "operator", "restore", "stream", "tls", "upkeep", "zookeeper")
+)
+# Of these packages, only the guards are mutated.
+GUARDED_PACKAGES = tuple(f"zkboot/{name}" for name in ("aws", "cli", "migrate", "record", "remote"))
 
 
 class Trace(NamedTuple):
@@ -42,7 +44,7 @@ class Tracer:
     def __init__(self, traces: Results[Trace], concurrency: str) -> None:
         self.traces = traces
         self.passed = True
-        included = [f"{ROOT}/{package}/*" for package in PACKAGES] + [f"{ROOT}/{module}" for module in SEARCH_MODULES]
+        included = [f"{ROOT}/{package}/*" for package in (*PACKAGES, *GUARDED_PACKAGES)]
         self.coverage = Coverage(data_file=None, config_file=False, include=included, concurrency=concurrency)
         self.coverage.set_option("run:disable_warnings", ["no-data-collected"])
 
