@@ -34,3 +34,19 @@ check "pinned_image" {
     error_message = "The image is not pinned: after anybody has built a newer one, the next apply replaces all members. Set ami = { id = \"${data.aws_ami.this.id}\" }."
   }
 }
+
+locals {
+  # A known name that ends with "*" stands for all names with that beginning.
+  unknown_properties = [
+    for name in keys(local.extra) : split("=", name)[0] if !anytrue([
+      for known in local.extra_forms.known : endswith(known, "*") ? startswith(name, trimsuffix(known, "*")) : name == known
+    ])
+  ]
+}
+
+check "known_properties" {
+  assert {
+    condition     = !var.advice || length(local.unknown_properties) == 0
+    error_message = "ZooKeeper does not know these keys of zookeeper.extra: ${join(", ", local.unknown_properties)}. Unless your own plugin reads them, compare their spelling with docs/settings.md."
+  }
+}

@@ -26,7 +26,7 @@ GENERATED = "# Written by reference.py from objects/variables.tf: change it ther
 BEGIN = "<!-- Written by reference.py from variables.tf and outputs.tf: change it there. -->"
 END = "<!-- End of what reference.py writes. -->"
 TOPICS = {
-    "The ensemble": "cluster ami settings initial_size desired_capacity min_size max_size observers adopting",
+    "The ensemble": "cluster ami settings initial_size desired_capacity min_size max_size observers adopting recovering_state",
     "Network": "subnet_ids min_zones clients load_balancer load_balancer_addresses dns security_group_ids egress_cidrs dns_cidrs "
     "vpc_endpoints http_proxy",
     "Instances": "instance_type root_volume data_volume log_volume spot spread instance_refresh launch_timeout "

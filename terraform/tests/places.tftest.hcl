@@ -84,3 +84,24 @@ run "unknown_owner" {
 
   expect_failures = [check.owners_are_known]
 }
+
+run "unknown_property" {
+  command = plan
+
+  variables {
+    advice          = true
+    clients         = { cidrs = ["10.0.0.0/16"] }
+    ami             = { id = "ami-0123456789abcdef0" }
+    alarms          = { emails = ["you@example.com"] }
+    load_balancer   = true
+    session_manager = true
+    settings        = { zookeeper = { extra = { enforcequota = true, enforceQuota = true, "ssl.ciphersuites" = "a" } } }
+  }
+
+  expect_failures = [check.known_properties]
+
+  assert {
+    condition     = local.unknown_properties == ["enforcequota"]
+    error_message = "only the misspelt key is unknown"
+  }
+}

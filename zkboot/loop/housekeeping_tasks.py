@@ -1,4 +1,4 @@
-"""Housekeeping is the work of a cycle after its action. No task changes the ensemble or its data.
+"""Housekeeping is the work of a cycle after its action. No task changes the members, or what clients have written.
 
 docs/decision-table.md prints the table of tasks.
 """
@@ -10,7 +10,9 @@ from zkboot.actions.context import ActionContext
 from zkboot.actions.state_writes import report_membership_if_changed
 from zkboot.actions.terminated_instances import abandon_dead_launch_hooks, complete_dead_termination_hooks, delete_old_reports
 from zkboot.errors import UnknownFact
+from zkboot.loop.dns_ownership import DNS_LEFT_ALONE_SUFFIX, records_belong_to_other_cluster
 from zkboot.loop.lifecycle_hooks import extend_hooks_of_dead_hosts
+from zkboot.loop.lost_acls import repair_lost_acls
 from zkboot.loop.node_state import NodeState
 from zkboot.model import Action, Unknown
 from zkboot.policy.cluster_view import ClusterView
@@ -41,6 +43,13 @@ HOUSEKEEPING_TASKS = {
         "A member writes its report again if the members, its generation, its quarantine or its TLS stage have changed.",
         lambda context: report_membership_if_changed(context.world, context.settings, context.observation, context.view),
         urgent=True,
+    ),
+    "repair lost ACLs": HousekeepingTask(
+        "A node whose server has lost ACLs writes them again, if the other members prove them and the cluster is not paused. A "
+        "new node then asks for a rolling restart of its own server.",
+        repair_lost_acls,
+        runs_when_unhealthy=True,
+        warns=True,
     ),
     "renew the certificate": HousekeepingTask(
         "A healthy member renews its certificate if that is due, reads the revocations and the SASL users, and checks its "
@@ -74,7 +83,8 @@ HOUSEKEEPING_TASKS = {
     ),
     DNS_TASK_NAME: HousekeepingTask(
         "The leader points the DNS records at the members that serve and are not terminating. A terminating member does the same "
-        "while a DNS record still resolves to it. A cycle that has just made a reconfiguration skips this task.",
+        "while a DNS record still resolves to it. A cycle that has just made a reconfiguration skips this task. "
+        "A rehearsal, or a cluster that has moved, leaves the records of another cluster alone.",
         lambda context: "" if context.decision.change else update_dns_records(context.world, context.view),
         runs_when_unhealthy=True,
         urgent=True,
@@ -108,7 +118,9 @@ def run_housekeeping(context: ActionContext, node_state: NodeState) -> Housekeep
     if context.settings.dns.name and not context.decision.change:
         record_dns_failure(node_state, context.view, failures.get(DNS_TASK_NAME, ""))
     has_urgent_failure = any(HOUSEKEEPING_TASKS[name].urgent for name in failures)
-    return HousekeepingResult(message_suffix, warns or bool(failures), not has_urgent_failure)
+    # The leader of a marked cluster keeps making full checks, so that it takes the DNS records soon after it becomes active.
+    is_settled = not has_urgent_failure and DNS_LEFT_ALONE_SUFFIX not in message_suffix
+    return HousekeepingResult(message_suffix, warns or bool(failures), is_settled)
 
 
 def may_lack_new_ca_certificates(context: ActionContext) -> bool:
@@ -144,6 +156,8 @@ def update_dns_records(world: World, view: ClusterView) -> str:
     quorum = view.quorum
     if quorum is None or not (view.is_leader or view.observation.listed_in_dns is True):
         return ""
+    if records_belong_to_other_cluster(world, view):
+        return DNS_LEFT_ALONE_SUFFIX
     addresses = {server.id: server.address for server in members_to_publish_in_dns(view)}
     serving = {server_id: address for server_id, address in addresses.items() if server_id in quorum.serving}
     return world.dns.update_records(serving, frozenset(addresses))

@@ -10,15 +10,17 @@ from zkboot.loop.pause import read_pause
 from zkboot.loop.unknown_facts import read_or_unknown
 from zkboot.model import Observation, Quorum, Unknown
 from zkboot.model.acls import LostAcls
-from zkboot.monitoring.notices import Notice, save_notice
+from zkboot.monitoring.notices import Notice, read_notices, save_notice
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.lost_acls import choose_acls_to_rewrite, describe_lost_acls, needs_restart_after_rewrite
 from zkboot.policy.start_configuration import address_of_server
 from zkboot.record import store as records
 from zkboot.steps import step
+from zkboot.text import escape_unprintable
 from zkboot.world import World
 
 RECORD_WRITE_ATTEMPTS = 3
+MAX_LOGGED_PATHS = 1000
 
 
 def add_lost_acls(world: World, observation: Observation) -> Observation:
@@ -53,14 +55,24 @@ def repair_lost_acls(context: ActionContext) -> str:
             with step("rewrite ACLs"):
                 rewritten = context.world.acls.rewrite_acls(address_of_server(quorum.configuration, quorum.leader), proved)
     finally:
-        with files.os_errors_as_unknown_fact():
-            save_notice(context.settings, Notice.LOST_ACLS, describe_lost_acls({*lost.paths} - {*rewritten}))
+        _report_lost_acls(context, sorted({*lost.paths} - {*rewritten}))
     if not rewritten:
         silent = next((answer for answer in lost.answers.values() if isinstance(answer, Unknown)), None)
         return f"; no ACL is repaired until every serving member answers: {silent.why}" if silent else ""
     if needs_restart_after_rewrite(context.view):
         _request_own_restart(context)
     return f"; repaired {len(rewritten):,} of the {len(lost.paths):,} ACLs that this server had lost"
+
+
+def _report_lost_acls(context: ActionContext, paths: list[str]) -> None:
+    """Save the notice for `status` and the alarm. If the notice changes, log the znodes for the operator."""
+    notice = describe_lost_acls(paths)
+    with files.os_errors_as_unknown_fact():
+        if notice == read_notices(context.settings).get(Notice.LOST_ACLS, ""):
+            return
+        save_notice(context.settings, Notice.LOST_ACLS, notice)
+    for path in paths[:MAX_LOGGED_PATHS]:
+        context.log(f"lost ACL: {escape_unprintable(path)}")
 
 
 def _request_own_restart(context: ActionContext) -> None:

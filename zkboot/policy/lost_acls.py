@@ -25,8 +25,11 @@ MAX_QUOTED_PATH_CHARACTERS = 60
 def contain_lost_acls(view: ClusterView, decision: Decision) -> Decision:
     """Keep a new member with lost ACLs out of service, restart a leader that cannot repair them, and otherwise warn."""
     lost = view.observation.lost_acls
-    # While a voter is down, Auto Scaling must go on: it replaces that voter only after this launch.
-    may_delay_launch = decision.action is Action.COMPLETE_LAUNCH_HOOK and _all_voters_serve(view)
+    # Auto Scaling replaces a failed instance only after this launch, and that comes first.
+    has_unhealthy_instance = view.group is not None and any(
+        instance.unhealthy and instance.lifecycle == "InService" for instance in view.group.instances.values()
+    )
+    may_delay_launch = decision.action is Action.COMPLETE_LAUNCH_HOOK and _all_voters_serve(view) and not has_unhealthy_instance
     subject = f"server {view.own_server_id}"
     if isinstance(lost, Unknown) and may_delay_launch and view.observation.disk.state is DiskState.DATA:
         return convert_to_wait(decision, f"waiting: it is unknown whether {subject} has all ACLs: {lost.why}")

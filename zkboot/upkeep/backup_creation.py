@@ -20,11 +20,18 @@ from zkboot.backup.repository import BackupRepository
 from zkboot.backup.sequence_verifier import has_extended_types, max_loadable_record_bytes
 from zkboot.backup.verify import LogCallback, format_size_and_rate, verify_and_mark_backup
 from zkboot.errors import DamagedData, StaleState, UnknownFact
+from zkboot.restore import stream_continuity
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
 from zkboot.text import format_size
 from zkboot.upkeep import cold_backup, lease, schedule
-from zkboot.upkeep.node_facts import NodeFacts, read_disk_identity, read_node_facts, require_no_divergence
+from zkboot.upkeep.node_facts import (
+    NodeFacts,
+    read_disk_identity,
+    read_node_facts,
+    require_no_better_acls_elsewhere,
+    require_no_divergence,
+)
 from zkboot.world import World
 from zkboot.zookeeper.config import zoo_cfg
 from zkboot.zookeeper.data import folder_contents
@@ -55,6 +62,7 @@ def create_and_verify_backup(
     Raises StaleState if the lease was lost, DamagedData, UnknownFact. A failed upload leaves no objects.
     """
     require_no_divergence(world, node)
+    require_no_better_acls_elsewhere(world, node, log)
     if held_lease.last_upload_key and repository.store.abort_unfinished(held_lease.last_upload_key):
         log("aborted the unfinished upload of an interrupted backup")
     if settings.backup.mode == COLD_MODE and world.server.inspect_process().running:
@@ -162,6 +170,9 @@ def confirm_existing_backup_suffices(
     )
     for entry, manifest in earlier:
         has_same_data = manifest.generation == identity.generation and file_set.verifier.is_unchanged_since(manifest.last)
+        if has_same_data and file_set.last_zxid > manifest.last and stream_continuity.has_gap_after(repository, manifest):
+            log(f"nothing was written since backup {entry.name}, but a new backup is made: the stream after it has a gap")
+            return False
         if (
             has_same_data
             and node.has_all_acknowledged_writes

@@ -113,8 +113,9 @@ def back_up_and_prune_if_due(
     instance_id = node.me.instance_id
     with lease.hold_lease(world.store, settings.cluster, instance_id) as (held_lease, _):
         if overdue >= 0:
+            ranks_last = node.quorum is not None and node.quorum.leader == node.server_id and not termination_stalled
             new_backup = create_and_verify_backup(
-                world, primary, settings, node._replace(due_by_volume=by_volume), held_lease, log
+                world, primary, settings, node._replace(due_by_volume=by_volume, is_last_resort=ranks_last), held_lease, log
             )
         elif backups.newest_undamaged is not None:
             verify_and_mark_backup(
