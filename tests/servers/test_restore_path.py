@@ -1,5 +1,6 @@
 """A deleted znode comes back into an ensemble that serves, while clients write on."""
 
+import itertools
 from collections.abc import Iterator, Mapping
 
 import pytest
@@ -174,8 +175,11 @@ def test_a_transaction_checks_by_itself_what_a_client_does_at_the_last_moment(se
 
 
 def test_no_number_is_drawn_twice_not_even_while_the_command_is_interrupted(server: Machine) -> None:
+    steps = itertools.count()
+
     def end() -> None:
-        raise EndedBySignal(2)
+        if next(steps):
+            raise EndedBySignal(2)
 
     with client(server) as app:
         for _ in range(25):
@@ -184,13 +188,14 @@ def test_no_number_is_drawn_twice_not_even_while_the_command_is_interrupted(serv
         then = tree(server)
         app.delete("/drawn")
         said = " ".join(subtree_restore.describe_side_effects(compare(server, then, "/drawn")))
-        assert "begin again at 0" in said and "50 more writes" in said
+        assert "begin again at 0" in said and "This takes 51 writes" in said and "50 of these writes" in said
         for _ in range(2):
             with pytest.raises(EndedBySignal) as ended, progress.call_on_progress(end):
                 subtree_restore.apply_subtree_plan(living(server, SMALL), compare(server, then, "/drawn"), print)
             assert "may not create children of /drawn yet" in ended.value.remaining_work
             with pytest.raises(NoAuthError):
                 app.create("/drawn/n-", sequence=True)
+        assert compare(server, then, "/drawn").counter_increment_count == 23, "each run continues the one before"
         subtree_restore.apply_subtree_plan(living(server, SMALL), compare(server, then, "/drawn"), print)
         assert compare(server, then, "/drawn").is_empty and not app.get_children("/drawn")
         assert app.create("/drawn/n-", sequence=True) == "/drawn/n-0000000025"

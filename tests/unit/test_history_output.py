@@ -14,6 +14,7 @@ AT: Any = SimpleNamespace(
     last_zxid=0x500000031,
     last_timestamp=1_795_492_802.12,
     gap_reason="",
+    warning="",
     age_seconds=4.0,
     manifest=SimpleNamespace(name="20261124T031502Z"),
 )
@@ -63,3 +64,12 @@ def test_many_children_are_cut_in_text_alone() -> None:
         history_output.format_znode_text(told)
     ) < 2000 and "and 19,900 more; --json lists all" in history_output.format_znode_text(told)
     assert len(json.loads(history_output.format_znode_json(told))["children"]) == 20_000
+
+
+def test_a_very_long_name_is_cut_in_text_alone() -> None:
+    entry = ("/" + "n" * 300_000, 1, 1)
+    lists = {"largest": [entry], "growing": [entry], "busiest_paths": [entry], "busiest_sessions": []}
+    usage: Any = SimpleNamespace(chain=AT, total=SimpleNamespace(quantity=1, size=1), period=None, session_addresses={}, **lists)
+    text = history_output.format_top_text(usage)
+    assert len(text) < 2000 and "(300,001 characters)" in text
+    assert entry[0] in history_output.format_top_json(usage)

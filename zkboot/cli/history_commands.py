@@ -91,6 +91,8 @@ def show(options: Namespace) -> int:
     elif past_znode.znode is None:
         raise (UnknownFact if resolved_point.gap_reason else ZkbootError)(history_output.format_znode_text(past_znode))
     else:
+        for sentence in history_output.describe_doubts(resolved_point):
+            print(sentence, file=sys.stderr)
         sys.stdout.buffer.write(past_znode.znode.data)
     if past_znode.znode:
         return EXIT_DONE

@@ -5,6 +5,7 @@ Clients wrote the paths and the data. So in text, characters that would control 
 
 import base64
 import json
+from collections.abc import Iterator
 from typing import NamedTuple
 
 from zkboot.cli.command_hints import NO_REWRITING, HintRewriter
@@ -18,6 +19,12 @@ from zkboot.zookeeper.file_formats.znode_tree import Znode
 UNESCAPED_CONTROL_CHARACTERS = "\n\t"  # in a znode's data
 MAX_DATA_CHARACTERS = 4000
 MAX_CHILDREN_SHOWN = 100
+MAX_NAME_CHARACTERS = 200
+DELETION_CAUSES = {
+    "expired": "by the server itself: an empty container, or its TTL was over",
+    "session ended": "by the server itself: the session {session} had ended",
+    "recovery": "by zkboot: a recovery ended all sessions",
+}
 
 
 class PastZnode(NamedTuple):
@@ -52,21 +59,48 @@ def format_history(history: ZnodeHistory, below: bool, hints: HintRewriter = NO_
         scope = f"From before backup {backup}{' and from the gaps' if history.gaps else ''}"
         lines.append(f"{scope}, only the first and the last change of each znode are known.")
     lines += describe_history_coverage(history)
-    if last_event.session is not None:
-        audit = "With the audit log on (docs/security.md#who-changed-a-znode)"
+    if last_event.session is not None and not last_event.cause:
+        audit = "With the audit log on (docs/audit.md#who-changed-a-znode)"
         lines.append(
             f"{audit}, `session={_format_session_id(last_event.session)}` in `zkboot logs --all` has the user and address."
         )
-    if last_event.action != "created":
-        zxid = last_event.zxid
-        change = "the last change"
-        if history.recursive_delete:
-            zxid, count = history.recursive_delete
-            noun = "znodes" if count > 1 else "znode"
-            change = f"that session deleted it and {count:,} {noun} below it"
-        show_command = f"zkboot show {quote_for_shell(last_event.path)} --before 0x{zxid:x}"
-        lines.append(f"As it was before {change}: {hints.rewrite_text(show_command)}")
-    return "\n".join(lines)
+    return "\n".join([*lines, *_suggest_restore_points(history, hints)])
+
+
+def _suggest_restore_points(history: ZnodeHistory, hints: HintRewriter) -> Iterator[str]:
+    """Yield the commands that show the znode before its last change and before its last deletion, and the doubts about them."""
+
+    def suggest(change: str, path: str, zxid: int) -> str:
+        return f"As it was before {change}: " + hints.rewrite_text(f"zkboot show {quote_for_shell(path)} --before 0x{zxid:x}")
+
+    last_event = history.events[-1]
+    is_last_deletion = history.last_deletion is not None and history.last_deletion[0] == last_event
+    if last_event.action != "created" and not is_last_deletion:
+        yield suggest("the last change", last_event.path, last_event.zxid)
+    if history.last_deletion is None:
+        return
+    deletion, found = history.last_deletion
+    if found.earlier_deletion_count or found.later_write_count:
+        listing = hints.rewrite_text(f"zkboot history {quote_for_shell(deletion.path)} --below")
+        yield (
+            f"The point in the next line follows {_count(found.earlier_deletion_count, 'other recent deletion')} below the znode,"
+            f" and leaves out {_count(found.later_write_count, 'later write')}. To choose another point, see: {listing}"
+        )
+    change = "the last change" if is_last_deletion else "its last deletion"
+    if found.descendant_count:
+        change = f"{_count(found.session_count, 'session')} deleted {'' if deletion.cause else 'it and '}"
+        change += f"{_count(found.descendant_count, 'znode')} below it"
+    yield suggest(change, deletion.path, found.first_zxid)
+
+
+def _count(number: int, noun: str) -> str:
+    return f"{number:,} {noun}{'' if number == 1 else 's'}"
+
+
+def _shorten_name(name: str) -> str:
+    """Return a znode's name or path for a list. --json has it in full."""
+    cut = f"... ({len(name):,} characters)" if len(name) > MAX_NAME_CHARACTERS else ""
+    return escape_unprintable(name[:MAX_NAME_CHARACTERS]) + cut
 
 
 def describe_history_coverage(history: ZnodeHistory) -> list[str]:
@@ -82,7 +116,15 @@ def describe_history_coverage(history: ZnodeHistory) -> list[str]:
     until = (
         f"The bucket has all {'other ' if history.gaps else ''}changes up to {format_duration(history.chain.age_seconds)} ago."
     )
-    return [*lines, f"{until} Nothing later is known, because {history.chain.gap_reason}." if history.chain.gap_reason else until]
+    return [*lines, " ".join([until, *describe_doubts(history.chain)])]
+
+
+def describe_doubts(chain: RestoreChain) -> Iterator[str]:
+    """Yield the sentences that say why the data may not be that of the requested point."""
+    if chain.gap_reason:
+        yield f"Nothing later is known, because {chain.gap_reason}."
+    if chain.warning:
+        yield f"WARNING: {chain.warning}."
 
 
 def _describe_gap(gap: StreamGap) -> str:
@@ -96,8 +138,10 @@ def _describe_gap(gap: StreamGap) -> str:
 
 def _format_event_cells(event: ZnodeEvent, with_path: bool) -> tuple[str, ...]:
     session = "" if event.session is None else f"session {_format_session_id(event.session)}"
+    if event.cause:
+        session = DELETION_CAUSES[event.cause].format(session=_format_session_id(event.session or 0))
     size = "" if event.size is None else f"{event.size} bytes"
-    path = (escape_unprintable(event.path),) if with_path else ()
+    path = (_shorten_name(event.path),) if with_path else ()
     return format_time_with_ms(event.timestamp), f"0x{event.zxid:x}", event.action, *path, size, session
 
 
@@ -116,6 +160,7 @@ def format_history_json(history: ZnodeHistory) -> str:
                 "event": event.action,
                 "session": None if event.session is None else _format_session_id(event.session),
                 "size": event.size,
+                "cause": event.cause,
             }
         )
         for event in history.events
@@ -128,11 +173,9 @@ def format_znode_text(past_znode: PastZnode) -> str:
         if past_znode.restore_point.last_timestamp is not None
         else ""
     )
-    gap = (
-        f"\nNothing later is known, because {past_znode.restore_point.gap_reason}." if past_znode.restore_point.gap_reason else ""
-    )
+    doubts = "".join(f"\n{sentence}" for sentence in describe_doubts(past_znode.restore_point))
     path = escape_unprintable(past_znode.path)
-    position = f"after transaction 0x{past_znode.restore_point.last_zxid:x}{when}{gap}"
+    position = f"after transaction 0x{past_znode.restore_point.last_zxid:x}{when}{doubts}"
     if past_znode.znode is None:
         return f"{path} did not exist {position}"
     stat = past_znode.znode.stat
@@ -153,7 +196,7 @@ def format_znode_text(past_znode: PastZnode) -> str:
             f"{past_znode.znode.kind}, created {format_time_with_ms(stat.ctime / 1000)}"
             f" (0x{stat.czxid:x}){changed}, version {stat.version}",
             f"ACLs: {acls}",
-            f"children: {', '.join(map(escape_unprintable, past_znode.children[:MAX_CHILDREN_SHOWN])) or 'none'}{overflow_note}",
+            f"children: {', '.join(map(_shorten_name, past_znode.children[:MAX_CHILDREN_SHOWN])) or 'none'}{overflow_note}",
             "data: null" if past_znode.znode.data_is_null else f"data: {len(data)} bytes",
             *((text[:MAX_DATA_CHARACTERS],) if data else ()),
             *(
@@ -180,6 +223,7 @@ def format_znode_json(past_znode: PastZnode) -> str:
             "zxid": f"0x{past_znode.restore_point.last_zxid:x}",
             "time": None if when is None else format_time_with_ms(when),
             "gap": past_znode.restore_point.gap_reason,
+            "warning": past_znode.restore_point.warning or None,
             "data": base64.b64encode(znode.data).decode() if znode else None,
             "children": past_znode.children if znode else None,
             "acl": [acl._asdict() for acl in znode.acl] if znode else None,
@@ -193,10 +237,10 @@ def format_znode_json(past_znode: PastZnode) -> str:
 
 def format_top_text(usage: UsageReport) -> str:
     end = usage.chain
-    gap = f" Nothing later is known, because {usage.chain.gap_reason}." if usage.chain.gap_reason else ""
+    doubts = "".join(f" {sentence}" for sentence in describe_doubts(end))
     lines = [
         f"About {usage.total.quantity:,} znodes, {format_size(usage.total.size)}, {format_duration(end.age_seconds)} ago"
-        f" (transaction 0x{end.last_zxid:x}).{gap}"
+        f" (transaction 0x{end.last_zxid:x}).{doubts}"
     ]
     if usage.period:
         began, ended = usage.period
@@ -208,7 +252,7 @@ def format_top_text(usage: UsageReport) -> str:
         (("writes", "size", "sessions that write most", ""), usage.busiest_sessions),
     ):
         rows = [
-            (f"{number:,}", format_size(size), escape_unprintable(name), usage.session_addresses.get(name, ""))
+            (f"{number:,}", format_size(size), _shorten_name(name), usage.session_addresses.get(name, ""))
             for name, number, size in entries
         ]
         lines += ["", *format_table([heading, *rows])] if rows else []

@@ -1,18 +1,31 @@
 """Reads a znode's history: when it was created, changed and deleted, by which session, and in which transaction."""
 
-from collections.abc import Iterable, Iterator
+import re
+from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import BackupRepository
 from zkboot.restore import past_znodes, stream_coverage
+from zkboot.restore.recursive_delete import RecursiveDelete, find_recursive_delete
 from zkboot.restore.stream_coverage import StreamGap
 from zkboot.stream.point_in_time import LATEST, RestoreChain, RestorePoint
-from zkboot.zookeeper.file_formats.transactions import SET_DATA_TYPES, ZnodeChange, decode_effect, decode_header
+from zkboot.zookeeper.file_formats.data_files import CLOSE_SESSION
+from zkboot.zookeeper.file_formats.transactions import (
+    DELETE_CONTAINER,
+    MULTI,
+    SET_DATA_TYPES,
+    TransactionHeader,
+    ZnodeChange,
+    decode_effect,
+    decode_header,
+)
 from zkboot.zookeeper.file_formats.znode_tree import SubtreeDepth, Znode
 
-MAX_DELETE_PAUSE_SECONDS = 30.0  # between two steps of a recursive delete
-MAX_RECURSIVE_DELETE_SECONDS = 3600.0  # for all steps together
+# The beginning of a recursive delete is searched for in this time before its end.
+RECURSIVE_DELETE_SEARCH_SECONDS = 7200.0
+# A seed and `restore --path` raise a parent's sequence counter by creating and deleting a child with such a name.
+COUNTING_CHILD_PATTERN = re.compile("/zkboot-[0-9a-f]+$")
 
 
 class ZnodeEvent(NamedTuple):
@@ -24,6 +37,7 @@ class ZnodeEvent(NamedTuple):
     path: str
     session: int | None  # None if the event is known only from the znode's stat
     size: int | None  # bytes of its data after the change; None if that is unknown
+    cause: str | None = None  # why a znode was deleted without a request: expired, session ended, recovery
 
 
 class ZnodeHistory(NamedTuple):
@@ -37,11 +51,13 @@ class ZnodeHistory(NamedTuple):
     events: tuple[ZnodeEvent, ...]
     chain: RestoreChain
     since: RestorePoint = LATEST
-    # If the last event ended a recursive delete: the delete's first zxid, and the number of deleted descendants.
+    # If `last_deletion` ended a recursive delete: the delete's first zxid, and the number of deleted descendants.
     recursive_delete: tuple[int, int] | None = None
     gaps: tuple[StreamGap, ...] = ()
     deleted_in_gaps: tuple[str, ...] = ()  # the paths of znodes that existed before a gap, and are not in the backup after it
     unread_backup_count: int = 0  # the backups that are older than the chain's backup
+    # The znode's own last deletion, or else the last event if it is a deletion, with the deletions that led up to it.
+    last_deletion: tuple[ZnodeEvent, RecursiveDelete] | None = None
 
     @property
     def is_complete(self) -> bool:
@@ -53,6 +69,14 @@ def read_znode_history(
     repository: BackupRepository, cluster_id: str, path: str, include_descendants: bool, since: RestorePoint = LATEST
 ) -> ZnodeHistory:
     """Return the history of the znode `path`, and optionally of its descendants. Raises ZkbootError, DamagedData, UnknownFact."""
+    return stream_coverage.read_around_damage(
+        repository, lambda readable: _read_history(readable, cluster_id, path, include_descendants, since)
+    )
+
+
+def _read_history(
+    repository: BackupRepository, cluster_id: str, path: str, include_descendants: bool, since: RestorePoint
+) -> ZnodeHistory:
     covered = stream_coverage.find_stream_coverage(repository, cluster_id, since)
     depth = SubtreeDepth.ALL if include_descendants else SubtreeDepth.ZNODE_ONLY
     chain = covered.chain
@@ -64,12 +88,20 @@ def read_znode_history(
         for record in block.find_records_containing(tree.relevant_byte_patterns)
     ):
         header = decode_header(record)
-        for change in tree.apply_transaction(record, "the stream"):
+        for change in _without_counting_children(header, tree.apply_transaction(record, "the stream")):
             size = len(change.data) if change.is_create or change.kind in SET_DATA_TYPES else None
             # Earlier events tell what existed before a gap.
             if covered.gaps or since.is_reached_at(header.zxid, header.time_ms / 1000):
                 events.append(
-                    ZnodeEvent(header.zxid, header.time_ms / 1000, _name_action(change), change.path, header.session, size)
+                    ZnodeEvent(
+                        header.zxid,
+                        header.time_ms / 1000,
+                        _name_action(change),
+                        change.path,
+                        header.session,
+                        size,
+                        _name_cause(header),
+                    )
                 )
     deleted: set[str] = set()
     for backup in covered.backups_after_gaps:
@@ -83,16 +115,33 @@ def read_znode_history(
         )
         events.sort(key=lambda event: event.zxid)  # stable, so the changes of one transaction keep their order
     events = [event for event in events if since.is_reached_at(event.zxid, event.timestamp)]
-    recursive_delete = None
-    if events and events[-1].action == "deleted":
-        deletion = events[-1]
-        has_all_descendant_events = include_descendants and since == LATEST
-        recursive_delete = _detect_recursive_delete(
-            deletion, events if has_all_descendant_events else _read_descendant_events_before(chain, deletion)
-        )
-    return ZnodeHistory(
-        path, tuple(events), chain, since, recursive_delete, covered.gaps, tuple(sorted(deleted)), covered.unread_backup_count
+    history = ZnodeHistory(
+        path, tuple(events), chain, since, None, covered.gaps, tuple(sorted(deleted)), covered.unread_backup_count
     )
+    return _with_last_deletion(history)
+
+
+def _with_last_deletion(history: ZnodeHistory) -> ZnodeHistory:
+    deletions = [event for event in history.events if event.action == "deleted"]
+    candidates = [event for event in deletions if event.path == history.path] or [
+        event for event in deletions[-1:] if event is history.events[-1]
+    ]
+    if not candidates:
+        return history
+    deletion = candidates[-1]
+    found = find_recursive_delete(deletion.path, _read_changes_leading_to(history.chain, deletion))
+    if found is None:
+        return history
+    recursive_delete = (found.first_zxid, found.descendant_count) if found.descendant_count else None
+    return history._replace(recursive_delete=recursive_delete, last_deletion=(deletion, found))
+
+
+def _without_counting_children(header: TransactionHeader, changes: Sequence[ZnodeChange]) -> Sequence[ZnodeChange]:
+    if header.kind != MULTI:
+        return changes
+    transient = {change.path for change in changes if change.is_create} & {change.path for change in changes if change.is_delete}
+    counting = set(filter(COUNTING_CHILD_PATTERN.search, transient))
+    return [change for change in changes if change.path not in counting]
 
 
 def _find_paths_expected_in_backup(events: Iterable[ZnodeEvent], backup: Manifest) -> set[str]:
@@ -101,40 +150,19 @@ def _find_paths_expected_in_backup(events: Iterable[ZnodeEvent], backup: Manifes
     return {path for path, action in last_actions.items() if action != "deleted"}
 
 
-def _read_descendant_events_before(chain: RestoreChain, deletion: ZnodeEvent) -> Iterator[ZnodeEvent]:
-    """Yield the changes in the transactions that lead up to a deletion, and that name a descendant of the deleted znode."""
+def _read_changes_leading_to(chain: RestoreChain, deletion: ZnodeEvent) -> Iterator[tuple[TransactionHeader, ZnodeChange]]:
+    """Yield the recent changes of a deleted znode and its descendants, up to that deletion."""
+    earliest = deletion.timestamp - RECURSIVE_DELETE_SEARCH_SECONDS
     for block in chain.stream.read_blocks(chain.spans):
-        if (
-            block.transaction_count
-            and block.timestamp_at(block.transaction_count - 1) >= deletion.timestamp - MAX_RECURSIVE_DELETE_SECONDS
-        ):
-            for record in block.slice_by_zxid(0, deletion.zxid).find_records_containing([f"{deletion.path}/".encode()]):
+        is_last = block.last_zxid >= deletion.zxid
+        if is_last or block.timestamp_at(block.transaction_count - 1) >= earliest:
+            for record in block.slice_by_zxid(0, deletion.zxid).find_records_containing([deletion.path.encode()]):
                 header = decode_header(record)
-                for change in decode_effect(record, "the stream").changes:
-                    yield ZnodeEvent(header.zxid, header.time_ms / 1000, _name_action(change), change.path, header.session, None)
-        if block.last_zxid >= deletion.zxid:
+                if header.time_ms / 1000 >= earliest:
+                    changes = _without_counting_children(header, decode_effect(record, "the stream").changes)
+                    yield from ((header, change) for change in changes if f"{change.path}/".startswith(f"{deletion.path}/"))
+        if is_last:
             return
-
-
-def _detect_recursive_delete(deletion: ZnodeEvent, events: Iterable[ZnodeEvent]) -> tuple[int, int] | None:
-    """Return the first zxid and the number of descendants of the recursive delete that ended with `deletion`; None if none did.
-
-    ZooKeeper has no recursive delete: a client deletes the descendants one after the other, and then the znode itself.
-    """
-    first_zxid = deletion.zxid
-    count = 0
-    previous_at = 0.0
-    for event in events:
-        if event.session != deletion.session or not event.path.startswith(f"{deletion.path}/"):
-            continue
-        if event.action != "deleted" or event.timestamp - previous_at > MAX_DELETE_PAUSE_SECONDS:
-            count = 0
-        if event.action == "deleted":
-            if not count:
-                first_zxid = event.zxid
-            count += 1
-            previous_at = event.timestamp
-    return (first_zxid, count) if count and deletion.timestamp - previous_at <= MAX_DELETE_PAUSE_SECONDS else None
 
 
 def _infer_events_from_stat(path: str, znode: Znode) -> list[ZnodeEvent]:
@@ -152,3 +180,11 @@ def _name_action(change: ZnodeChange) -> str:
     if change.is_delete:
         return "deleted"
     return "changed" if change.kind in SET_DATA_TYPES else "ACLs changed"
+
+
+def _name_cause(header: TransactionHeader) -> str | None:
+    if header.kind == DELETE_CONTAINER:
+        return "expired"
+    if header.kind == CLOSE_SESSION:
+        return "session ended"
+    return "recovery" if header.kind == MULTI and not header.session else None

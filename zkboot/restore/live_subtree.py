@@ -11,7 +11,7 @@ from itertools import groupby
 from typing import Any
 
 from kazoo import exceptions
-from kazoo.protocol.serialization import Create, Delete, SetData
+from kazoo.protocol.serialization import CheckVersion, Create, Delete, SetData
 from kazoo.security import ACL, Id
 
 from zkboot.errors import StaleState, ZkbootError
@@ -67,7 +67,7 @@ def read_live_subtree(session: Session, root: str, excluded_paths: Sequence[str]
         ]
         for path, *answers in requests:
             try:
-                (data, stat), (acls, acl_stat), children = map(session.await_result, answers)
+                (data, stat), (acls, acl_stat), children = (await_read(session, path, answer) for answer in answers)
             except exceptions.NoNodeError:  # a client has just deleted the znode
                 continue
             converted_acls = tuple(Acl(acl.perms, acl.id.scheme, acl.id.id) for acl in acls)
@@ -78,6 +78,19 @@ def read_live_subtree(session: Session, root: str, excluded_paths: Sequence[str]
             child_paths = (f"{path.rstrip('/')}/{child}" for child in children)
             pending += [child for child in child_paths if child not in excluded_paths]
     return znodes
+
+
+def await_read(session: Session, path: str, answer: Any) -> Any:
+    """Wait for the answer to a read of a znode. A server that lacks the znode's ACL list answers with `MarshallingError`."""
+    try:
+        return session.await_result(answer)
+    except ZkbootError as error:
+        if not isinstance(error.__cause__, exceptions.MarshallingError):
+            raise
+        raise ZkbootError(
+            f"this member's server has lost the ACLs of {escape_unprintable(path)}: nothing was done",
+            "run the command on another member, with --instance ID (docs/damaged-acls.md)",
+        ) from error
 
 
 def _convert_client_stat(stat: Any, aversion: int) -> Stat:
@@ -106,7 +119,7 @@ def require_unchanged(session: Session, changes: Sequence[ZnodeChange]) -> None:
                 or change.current is None
                 or (stat.czxid, stat.mzxid) != (change.current.stat.czxid, change.current.stat.mzxid)
             ):
-                raise StaleState(f"{change.path} was changed by a client meanwhile")
+                raise StaleState(f"{escape_unprintable(change.path)} was changed by a client meanwhile")
 
 
 def set_acls(session: Session, path: str, acls: Sequence[Acl], version: int) -> None:
@@ -115,7 +128,7 @@ def set_acls(session: Session, path: str, acls: Sequence[Acl], version: int) -> 
     try:
         session.await_result(session.client.set_acls_async(path, _to_kazoo_acls(acls), version))
     except (exceptions.BadVersionError, exceptions.NoNodeError) as error:
-        raise StaleState(f"the ACLs of {path} were changed by a client meanwhile") from error
+        raise StaleState(f"the ACLs of {escape_unprintable(path)} were changed by a client meanwhile") from error
 
 
 def commit_transaction(session: Session, changes: Sequence[ZnodeChange]) -> None:
@@ -124,14 +137,27 @@ def commit_transaction(session: Session, changes: Sequence[ZnodeChange]) -> None
     Raises StaleState if a client has changed one of the znodes meanwhile.
     """
     session.reset_deadline()
-    answer = session.client.handler.async_result()
     operations = (_serialize_change(change) * len(list(repeats)) for change, repeats in groupby(changes))
-    session.client._call(MultiRequest(b"".join(operations)), answer)
-    errors = session.await_result(answer)
+    errors = session.await_result(_send_multi(session, b"".join(operations)))
     paths = (change.path for change in changes for _ in range(2 if isinstance(change, CounterIncrement) else 1))
     for path, code in zip(paths, errors, strict=False):
         if code != exceptions.RolledBackError.code:
             raise _translate_error_code(escape_unprintable(path), code)
+
+
+def commit_empty_transactions(session: Session, count: int) -> None:
+    """Commit transactions that change no znode and fire no watch."""
+    check = _prepend_multi_header(transactions.CHECK, CheckVersion("/", -1).serialize())
+    for start in range(0, count, ZNODES_PER_BATCH):
+        session.reset_deadline()
+        for answer in [_send_multi(session, check) for _ in range(min(ZNODES_PER_BATCH, count - start))]:
+            session.await_result(answer)
+
+
+def _send_multi(session: Session, operations: bytes) -> Any:
+    answer = session.client.handler.async_result()
+    session.client._call(MultiRequest(operations), answer)
+    return answer
 
 
 def _translate_error_code(path: str, code: int) -> ZkbootError:

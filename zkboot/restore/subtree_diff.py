@@ -45,7 +45,7 @@ class ZnodeChange(NamedTuple):
 
 
 class CounterIncrement(ZnodeChange):
-    """A child that is created and deleted in one transaction. It raises its parent's sequence counter, and no client sees it."""
+    """A child that is created and deleted in one transaction. It raises its parent's sequence counter, and fires watches."""
 
     @property
     def max_bytes(self) -> int:
@@ -88,6 +88,10 @@ class SubtreePlan(NamedTuple):
     def counter_increment_count(self) -> int:
         """The number of sequence numbers to be used up. Each takes two writes."""
         return sum(counter.past - counter.current for counter in self.counter_advances)
+
+    @property
+    def write_count(self) -> int:
+        return len(self.ordered_changes) + len(self.acl_changes) + 2 * self.counter_increment_count
 
     @property
     def is_empty(self) -> bool:

@@ -4,10 +4,10 @@ The past znodes come from a backup and the stream. They are compared with the li
 """
 
 import json
-import secrets
+import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager, suppress
-from itertools import chain
+from functools import partial
 from typing import NamedTuple
 
 from zkboot.backup import progress
@@ -15,11 +15,22 @@ from zkboot.backup.repository import BackupRepository
 from zkboot.errors import EndedBySignal, StaleState, UnknownFact, UsageError, ZkbootError
 from zkboot.operator.preconditions import CommandRefused
 from zkboot.record import store as records
-from zkboot.restore import live_subtree, past_znodes, restore_point_parser, subtree_diff
-from zkboot.restore.subtree_diff import AclChange, CounterIncrement, SubtreePlan, ZnodeChange, ZnodesByPath
+from zkboot.restore import (
+    live_subtree,
+    past_znodes,
+    restore_point_parser,
+    subtree_caveats,
+    subtree_counters,
+    subtree_diff,
+    subtree_load,
+)
+from zkboot.restore.subtree_caveats import KindChange, NewestSubtreeReader
+from zkboot.restore.subtree_diff import AclChange, SubtreePlan, ZnodesByPath
+from zkboot.restore.subtree_load import ServerCapacity
+from zkboot.restore.subtree_writer import PlanWriter
 from zkboot.settings.loading import Settings
 from zkboot.stream import search
-from zkboot.text import escape_unprintable, format_size, format_time, quote_for_shell
+from zkboot.text import escape_unprintable, format_time, quote_for_shell
 from zkboot.world import World
 from zkboot.zookeeper.file_formats.znode_tree import Znode, parse_znode_path
 from zkboot.zookeeper.protocol import client_session
@@ -29,7 +40,8 @@ PROTECTED_PATHS = ("/zookeeper", IDENTITY_ZNODE)  # ZooKeeper's own znodes, and 
 MAX_LINES_PER_LIST = 20  # --json prints all lines
 MAX_TRANSACTION_BYTES = (1 << 20) - 1  # a longer transaction would make the clients wait, even if the servers accept it
 RETRY_ADVICE = "run the command again: it writes what is still missing"
-LOG_BYTES_PER_INCREMENT = 90  # for each step of a parent's sequence counter, besides twice the parent's path
+KIND_ADVICE = "to restore the kind, stop the znode's clients, delete the znode, and run the command again"
+PROGRESS_LINE_SECONDS = 5.0
 REQUEST_OVERHEAD_BYTES = 1024  # the room in a request for everything except its operations
 
 
@@ -49,6 +61,7 @@ class LiveEnsemble(NamedTuple):
     open_session: Callable[[], AbstractContextManager[Session]]
     max_transaction_bytes: int
     max_request_bytes: int = MAX_TRANSACTION_BYTES  # the servers' jute.maxbuffer
+    capacity: ServerCapacity = ServerCapacity()
 
     @classmethod
     def from_settings(cls, world: World, settings: Settings) -> "LiveEnsemble":
@@ -65,6 +78,7 @@ class LiveEnsemble(NamedTuple):
             ),
             min(zookeeper.jute_maxbuffer, MAX_TRANSACTION_BYTES) - REQUEST_OVERHEAD_BYTES,
             zookeeper.jute_maxbuffer,
+            subtree_load.read_server_capacity(settings, address),
         )
 
 
@@ -76,6 +90,8 @@ class PastSubtree(NamedTuple):
     timestamp: float  # when that transaction was made, in seconds since 1970
     backup_name: str  # the backup that ends with that transaction, if the stream does not have the transaction's time; else ""
     gap_reason: str  # why the znodes are older than the requested restore point; "" if they are not
+    read_newest: NewestSubtreeReader = lambda top, zxid: {}
+    warning: str = ""  # why the clients may have seen other data at the restore point
 
 
 def make_past_subtree_reader(
@@ -89,12 +105,14 @@ def make_past_subtree_reader(
     restore_chain = search.find_restore_chain(repository, restore_point, recorded[0].cluster_id)
     timestamp = restore_chain.entry.started_at if restore_chain.last_timestamp is None else restore_chain.last_timestamp
     backup_name = restore_chain.manifest.name if restore_chain.last_timestamp is None else ""
+    read_newest = partial(subtree_caveats.read_newest_subtree, repository, recorded[0].cluster_id)
 
     def read_past(top: str) -> PastSubtree:
-        tree = past_znodes.with_latest_child_counters(
-            restore_chain, past_znodes.read_znodes_at(repository, restore_chain, top), top
+        tree = past_znodes.read_znodes_at(repository, restore_chain, top)
+        tree = subtree_counters.with_needed_counters(repository, restore_chain, tree, top)
+        return PastSubtree(
+            tree, restore_chain.last_zxid, timestamp, backup_name, restore_chain.gap_reason, read_newest, restore_chain.warning
         )
-        return PastSubtree(tree, restore_chain.last_zxid, timestamp, backup_name, restore_chain.gap_reason)
 
     return read_past
 
@@ -105,6 +123,8 @@ class SubtreeComparison(NamedTuple):
     path: str
     past: PastSubtree
     plan: SubtreePlan
+    kind_changes: tuple[KindChange, ...] = ()
+    kept_acl_paths: tuple[str, ...] = ()  # the znodes whose ACLs stay as they are, because the backup's cannot be trusted
 
 
 def compare_with_past(
@@ -134,9 +154,16 @@ def compare_with_past(
     with ensemble.open_session() as session:  # only now: reading the past can take minutes
         session.await_result(session.client.sync_async("/"))
         current = live_subtree.read_live_subtree(session, path, PROTECTED_PATHS)
+    kept_acl_paths = subtree_caveats.find_untrusted_acls(past_znodes_by_path, current)
+    for name in kept_acl_paths:
+        past_znodes_by_path[name] = past_znodes_by_path[name]._replace(acl=current[name].acl)
     plan = subtree_diff.plan_subtree_restore(past_znodes_by_path, current, delete_newer)
     require_restorable(past_znodes_by_path, current, plan, ensemble.max_request_bytes)
-    return SubtreeComparison(path, past, plan._replace(counter_advances=()) if reuse_numbers else plan)
+    if reuse_numbers:
+        plan = plan._replace(counter_advances=())
+    subtree_load.require_room(plan, ensemble.capacity)
+    kind_changes = tuple(subtree_caveats.find_kind_changes(past_znodes_by_path, current, path, past.read_newest))
+    return SubtreeComparison(path, past, plan, kind_changes, kept_acl_paths)
 
 
 def require_restorable(past: ZnodesByPath, current: ZnodesByPath, plan: SubtreePlan, max_request_bytes: int) -> None:
@@ -162,7 +189,7 @@ def format_history_command(path: str) -> str:
 
 
 def znode_exists(session: Session, path: str) -> bool:
-    return session.await_result(session.client.exists_async(path)) is not None
+    return live_subtree.await_read(session, path, session.client.exists_async(path)) is not None
 
 
 def is_ancestor_or_in_subtree(name: str, path: str) -> bool:
@@ -177,66 +204,33 @@ def is_in_any_subtree(name: str, roots: Iterable[str]) -> bool:
 
 def apply_subtree_plan(ensemble: LiveEnsemble, plan: SubtreePlan, log: Callable[[str], None]) -> None:
     """Write the plan's changes. If the ensemble refuses a change, or a signal arrives, the error says how much was written."""
-    plan, unblocking = subtree_diff.block_creates_while_counting(plan)
-    total = len(plan.ordered_changes)
-    written_count = 0
-    begun = False
-    changed_acls: list[AclChange] = []
-
-    def describe_progress() -> str:
-        blocked_clause = (
-            f", and clients may not create children of {escape_unprintable(unblocking[0].path)} yet" if unblocking else ""
-        )
-        return f"{written_count} of {total} znodes are written{blocked_clause}"
-
+    writer = PlanWriter(plan, ensemble.max_transaction_bytes, ensemble.capacity)
+    next_line_at = time.monotonic() + PROGRESS_LINE_SECONDS
     try:
         with (
             ensemble.open_session() as session,
-            progress.show_progress_bar("writing", total + plan.counter_increment_count, "changes") as advance_progress,
+            progress.show_progress_bar("writing", writer.total, "writes") as advance_progress,
         ):
             try:
-                for acls in plan.acl_changes:  # ACLs come first, so that no client reads past data that it could not read then
-                    live_subtree.set_acls(session, acls.path, acls.past, acls.version)
-                    changed_acls.append(acls)
-                for batch in commit_in_batches(session, plan, ensemble.max_transaction_bytes):
-                    written = sum(not isinstance(change, CounterIncrement) for change in batch)
-                    written_count += written
-                    begun = True
-                    advance_progress(len(batch))
-                    if written_count < total and progress.output_terminal is None:
-                        log(f"{written_count} of {total} znodes are written")
-                for acls in reversed(unblocking):
-                    live_subtree.set_acls(session, acls.path, acls.past, acls.version)
+                for count in writer.write(session):
+                    advance_progress(count)
+                    if progress.output_terminal is None and time.monotonic() >= next_line_at:
+                        next_line_at = time.monotonic() + PROGRESS_LINE_SECONDS
+                        log(writer.describe_progress())
             except UnknownFact:
                 raise
             except ZkbootError as error:  # the ensemble has refused a change
-                if not begun:
-                    revert_acl_changes(session, changed_acls)
+                if writer.done == len(writer.changed_acls):
+                    revert_acl_changes(session, writer.changed_acls)
+                    state = "nothing was done"
+                else:
+                    state = writer.describe_progress()
                 first_step = "" if isinstance(error, StaleState) else f"{error.next_step or 'remove that cause'}, then "
-                raise type(error)(
-                    f"{error.problem}: {describe_progress() if begun else 'nothing was done'}", first_step + RETRY_ADVICE
-                ) from error
+                raise type(error)(f"{error.problem}: {state}", first_step + RETRY_ADVICE) from error
     except EndedBySignal as ended:
-        raise EndedBySignal(ended.signal_number, f"at least {describe_progress()}; {RETRY_ADVICE}") from None
+        raise EndedBySignal(ended.signal_number, f"at least {writer.describe_progress()}; {RETRY_ADVICE}") from None
     except UnknownFact as error:
-        raise UnknownFact(f"{error}; at least {describe_progress()}", RETRY_ADVICE) from error
-
-
-def commit_in_batches(session: Session, plan: SubtreePlan, max_bytes: int) -> Iterator[list[ZnodeChange]]:
-    """Commit the plan's transactions, and yield the changes of each transaction once it is committed."""
-    increments = subtree_diff.generate_counter_increments(plan.counter_advances, f"zkboot-{secrets.token_hex(4)}")
-    for batch in subtree_diff.batch_into_transactions(chain(plan.ordered_changes, increments), max_bytes):
-        live_subtree.require_unchanged(session, batch)
-        try:
-            live_subtree.commit_transaction(session, batch)
-            yield batch
-        except live_subtree.OverQuota:  # a server does not count the room that the same transaction makes
-            freeing = sum(change.frees_quota for change in batch)
-            if not 0 < freeing < len(batch):
-                raise
-            for half in (batch[:freeing], batch[freeing:]):
-                live_subtree.commit_transaction(session, half)
-                yield half
+        raise UnknownFact(f"{error}; at least {writer.describe_progress()}", RETRY_ADVICE) from error
 
 
 def revert_acl_changes(session: Session, changed_acls: Iterable[AclChange]) -> None:
@@ -265,6 +259,8 @@ def format_comparison(comparison: SubtreeComparison) -> str:
             for counter in plan.counter_advances
         ],
         "keep": list(plan.kept_paths),
+        "cannot restore the kind of": [change.describe() for change in comparison.kind_changes],
+        "cannot restore the ACLs of": [f"{path} (they are lost or doubtful in the backup)" for path in comparison.kept_acl_paths],
     }
     lines = [f"{comparison.path} {describe_restore_point(comparison.past)}, compared with now:"]
     for action, paths in lists.items():
@@ -276,22 +272,41 @@ def format_comparison(comparison: SubtreeComparison) -> str:
         f"{len(plan.creations)} to create, {len(plan.data_changes) + len(plan.acl_changes)} to change, "
         f"{len(plan.deletions)} to delete"
     )
+    if any(change.may_expire for change in comparison.kind_changes):
+        lines.append(f"WARNING: The server deletes a container or a znode with a TTL that has no children; {KIND_ADVICE}.")
     return "\n".join([*lines, *describe_side_effects(plan), f"{counts}{kept_clause}"])
 
 
 def describe_side_effects(plan: SubtreePlan) -> Iterator[str]:
-    """Yield a sentence about what will not be as it was, and a sentence about the cost of raising the counters."""
+    """Yield the sentences about what will not be as it was, and about the cost."""
     if any(change.past and change.past.stat.version for change in plan.creations):
         yield "The versions of created znodes begin again at 0: restart clients that remember a version."
+    if not plan.is_empty:
+        yield subtree_load.describe_cost(plan)
     if plan.counter_advances:
-        log_bytes = sum(
-            (counter.past - counter.current) * (LOG_BYTES_PER_INCREMENT + 2 * len(counter.path))
-            for counter in plan.counter_advances
-        )
         yield (
-            f"Counting on takes {2 * plan.counter_increment_count:,} more writes, "
-            f"about {format_size(log_bytes)} of log (--reuse-numbers leaves it out)."
+            f"{2 * plan.counter_increment_count:,} of these writes raise counters, and each fires the watches on that parent's"
+            " children. --reuse-numbers leaves them out, but sequence numbers then repeat."
         )
+
+
+def require_lasting(comparison: SubtreeComparison) -> None:
+    """Raise ZkbootError if the server will delete a restored znode, because that znode is of another kind now."""
+    if expiring := [change for change in comparison.kind_changes if change.may_expire]:
+        others = f" and {len(expiring) - 1:,} more" if len(expiring) > 1 else ""
+        raise ZkbootError(
+            f"the data is restored, but the server will delete {escape_unprintable(expiring[0].describe())}{others}"
+            " when no children are left",
+            KIND_ADVICE,
+        )
+
+
+def describe_result(comparison: SubtreeComparison) -> str:
+    """Return the last line of a restore that has written its plan."""
+    when = describe_restore_point(comparison.past)
+    if comparison.kind_changes or comparison.kept_acl_paths:
+        return f"the data of {comparison.path} is restored {when}, but not the kinds or ACLs that the plan names"
+    return f"{comparison.path} is back {when}"
 
 
 def format_comparison_json(comparison: SubtreeComparison) -> str:
@@ -303,12 +318,17 @@ def format_comparison_json(comparison: SubtreeComparison) -> str:
             "transaction": f"0x{past.last_zxid:x}",
             "time": format_time(past.timestamp),
             "gap": past.gap_reason or None,
+            "warning": past.warning or None,
             "create": [change.path for change in plan.creations],
             "change": [change.path for change in plan.data_changes],
             "change_acls": [acls.path for acls in plan.acl_changes],
             "delete": [change.path for change in plan.deletions],
             "count_on": {counter.path: counter.past for counter in plan.counter_advances},
             "keep": plan.kept_paths,
+            "keep_acls": comparison.kept_acl_paths,
+            "other_kind": {path: current.kind if current else None for path, _, current in comparison.kind_changes},
+            "writes": plan.write_count,
+            "seconds": 0 if plan.is_empty else subtree_load.estimate_seconds(plan),
         }
     )
 
@@ -317,7 +337,8 @@ def describe_restore_point(past: PastSubtree) -> str:
     """Return words such as `as of 2026-11-22T07:16:02Z (transaction 0x500000a30)`."""
     when = f"backup {past.backup_name}" if past.backup_name else format_time(past.timestamp)
     gap = f", because {past.gap_reason}" if past.gap_reason else ""
-    return f"as of {when} (transaction 0x{past.last_zxid:x}){gap}"
+    warning = f" (WARNING: {past.warning})" if past.warning else ""
+    return f"as of {when} (transaction 0x{past.last_zxid:x}){gap}{warning}"
 
 
 def format_data_size(znode: Znode | None) -> str:

@@ -1,0 +1,105 @@
+"""`zkboot history` names the point before a whole recursive delete, and says who deleted a znode."""
+
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+
+from tests.lab.servers import IDENTITY
+from tests.lab.stream import STREAMS_PREFIX, MemoryBucket, back_up_data_dir, make_repository
+from tests.lab.zk_data import write_snapshot
+from tests.unit import jute
+from tests.unit.jute import Transaction, create, delete
+from zkboot.cli import history_output
+from zkboot.restore import history_reader
+from zkboot.stream import segments
+from zkboot.zookeeper.file_formats.transactions import DELETE_CONTAINER
+
+BACKED_UP = (1 << 32) + 4
+FIRST, REST = delete("/shop/a"), [delete("/shop/b"), delete("/shop/c"), delete("/shop")]
+# Each transaction takes a second.
+MINUTE = [jute.set_data("/shopping", b"")] * 60
+History = Callable[..., str]
+
+
+@pytest.fixture
+def history(tmp_path: Path) -> History:
+    """A function that returns the output of `history /shop`, after transactions that follow a backup with three children."""
+    bucket = MemoryBucket()
+    write_snapshot(tmp_path / "version-2", BACKED_UP - 4)
+    jute.write_log(tmp_path / "version-2", BACKED_UP - 3, *map(create, ("/shop", "/shop/a", "/shop/b", "/shop/c")))
+    back_up_data_dir(bucket, tmp_path)
+
+    def read(*logged: Transaction, below: bool = False) -> str:
+        key = segments.build_segment_key(STREAMS_PREFIX, IDENTITY, BACKED_UP, BACKED_UP + len(logged), 1)
+        bucket.put(key, segments.encode_segment(jute.pack_log_entries(BACKED_UP + 1, logged)))
+        found = history_reader.read_znode_history(make_repository(bucket), IDENTITY.cluster_id, "/shop", below)
+        return history_output.format_history(found, below)
+
+    return read
+
+
+def by(session: int, *logged: Transaction) -> list[Transaction]:
+    return [transaction._replace(session=session) for transaction in logged]
+
+
+EXPIRY = delete("/shop")._replace(kind=DELETE_CONTAINER, session=0)
+LOCK = by(3, create("/shop/lock", ephemeral=True), delete("/shop/lock"))
+QUEUE = [*by(3, create("/shop/job")), *by(4, delete("/shop/job"))] * 5
+RECURSIVE_DELETES = {
+    "one session": [FIRST, *REST],
+    "a second attempt": [FIRST, *REST[:2], *by(3, create("/shop/new")), *MINUTE * 5, *by(8, delete("/shop/new"), REST[2])],
+    "a shell loop": [FIRST, *by(8, REST[0]), *by(9, REST[1]), *by(10, REST[2])],
+    "two workers": [FIRST, *by(8, REST[0]), REST[1], *by(8, REST[2])],
+    "a pause": [FIRST, *MINUTE, *REST],
+    "beside a lock": [*LOCK, FIRST, *LOCK, *by(8, *REST)],
+    "beside a queue": [*QUEUE, FIRST, *QUEUE, *by(8, *REST)],
+    "after a session's end": [LOCK[0], jute.close_session(3, "/shop/lock"), FIRST, *REST],
+    "a child returns": [FIRST, *by(3, create("/shop/a")), *by(8, FIRST, *REST)],
+    "the parent returns": [FIRST, *REST, *by(3, jute.create_container("/shop", 2)), *LOCK],
+    "the server ends it": [FIRST, *REST[:2], *MINUTE, EXPIRY],
+}
+
+
+@pytest.mark.parametrize("below", [False, True])
+@pytest.mark.parametrize("story", RECURSIVE_DELETES)
+def test_the_last_line_names_the_first_deletion(history: History, story: str, below: bool) -> None:
+    logged = RECURSIVE_DELETES[story]
+    assert history(*logged, below=below).endswith(f"show /shop --before {BACKED_UP + 1 + logged.index(FIRST):#x}")
+
+
+def test_a_clear_case_has_no_doubts(history: History) -> None:
+    text = history(*RECURSIVE_DELETES["a shell loop"])
+    assert "before 4 sessions deleted it and 3 znodes below it" in text and "--below" not in text
+
+
+@pytest.mark.parametrize(
+    ("logged", "doubt"),
+    [
+        ([FIRST, *MINUTE * 11, *REST], "follows 1 other recent deletion "),
+        ([FIRST, *REST, *by(3, jute.create_container("/shop", 2)), EXPIRY], "follows 3 other recent deletions"),
+        ([FIRST, *by(3, jute.set_data("/shop/b", b"new")), *REST], "leaves out 1 later write"),
+    ],
+)
+def test_a_doubt_about_the_point_is_named(history: History, logged: list[Transaction], doubt: str) -> None:
+    text = history(*logged)
+    assert doubt in text and "zkboot history /shop --below" in text
+
+
+@pytest.mark.parametrize(
+    ("deletion", "words"),
+    [
+        (EXPIRY, "by the server itself: an empty container"),
+        (jute.close_session(3, "/shop"), "by the server itself: the session 0x3 had ended"),
+        (*by(0, jute.multi(delete("/shop"))), "by zkboot"),
+    ],
+)
+def test_a_deletion_without_a_request_is_not_blamed_on_a_client(history: History, deletion: Transaction, words: str) -> None:
+    text = history(deletion)
+    assert words in text and "audit" not in text
+
+
+def test_the_children_that_raise_a_counter_are_left_out(history: History) -> None:
+    counting = jute.multi(create("/shop/zkboot-1f"), *[create("/shop/zkboot-0a"), delete("/shop/zkboot-0a")] * 3)
+    text = history(counting, below=True)
+    assert "zkboot-0a" not in text and "zkboot-1f" in text
