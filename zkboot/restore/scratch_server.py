@@ -22,7 +22,7 @@ from zkboot.settings.loading import Settings
 from zkboot.text import format_size
 from zkboot.zookeeper.config import dynamic_config, zoo_cfg
 from zkboot.zookeeper.disk import NodeDisk
-from zkboot.zookeeper.process import server_service
+from zkboot.zookeeper.process import procfs, server_service
 from zkboot.zookeeper.protocol import four_letter_words
 
 LOOPBACK = "127.0.0.1"
@@ -93,6 +93,8 @@ class ScratchServer:
             files.write_atomically(dynamic_config.zoo_cfg_path(self._settings.node.conf_dir), cfg)
             size = sum(entry.stat().st_size for entry in os.scandir(f"{self.data_dir}/version-2"))
         self._service.start()
+        if pid := self._service.pid():
+            procfs.offer_to_oom_killer(pid)
         deadline = began + self._settings.timing.start_limit + size / sizing.MIN_SYNC_BYTES_PER_SECOND
         endpoint = LOOPBACK, self.port
         while time.monotonic() < deadline:

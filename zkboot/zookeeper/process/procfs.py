@@ -1,5 +1,6 @@
-"""Reads facts about a process from /proc (proc(5))."""
+"""Reads and sets facts about a process in /proc (proc(5))."""
 
+import os
 from contextlib import suppress
 
 
@@ -21,3 +22,16 @@ def read_start_ticks(pid: int) -> int | None:
     except (FileNotFoundError, ProcessLookupError):
         return None
     return None if fields[0] in "ZX" else int(fields[19])
+
+
+def read_own_memory_bytes() -> int:
+    """Return the resident memory of this process, without the pages of files, which the kernel can drop. Raises OSError."""
+    with open("/proc/self/statm", "rb", buffering=0) as file:
+        _, resident_pages, file_pages, *_ = map(int, file.read(256).split())
+    return (resident_pages - file_pages) * os.sysconf("SC_PAGE_SIZE")
+
+
+def offer_to_oom_killer(pid: int) -> None:
+    """Make a process and its later children the kernel's first choice when the memory runs out, if the kernel allows that."""
+    with suppress(OSError), open(f"/proc/{pid}/oom_score_adj", "w", encoding="ascii") as file:
+        file.write("1000")
