@@ -30,6 +30,7 @@ OTHER_ADMIN_KEY = "AKIALABOTHERACCOUNT0"
 
 FOR_ALL_VALUES = "ForAllValues:"  # before a condition's operator: it must hold for each value of the key
 NEGATED_OPERATORS = {"StringNotEquals": "StringEquals", "StringNotLike": "StringLike"}
+INSTANCE_ACTIONS = ("RebootInstances", "StartInstances", "StopInstances", "TerminateInstances")
 IAM_PREFIX = {"monitoring": "cloudwatch"}  # signing name -> the prefix of its actions, if they differ
 
 
@@ -154,7 +155,13 @@ def _resources_and_context(
         return ("*",), {"cloudwatch:namespace": fields["Namespace"]} if "Namespace" in fields else {}
     if service == "autoscaling" and "AutoScalingGroupName" in fields and not action.startswith("Describe"):
         group = autoscaling_backends[ACCOUNT][region].autoscaling_groups.get(fields["AutoScalingGroupName"])
-        return (group.arn if group else f"arn:{PARTITION}:autoscaling:{here}:autoScalingGroup:none",), {}
+        if group is None:
+            return (f"arn:{PARTITION}:autoscaling:{here}:autoScalingGroup:none",), {}
+        return (group.arn,), {f"aws:ResourceTag/{tag['Key']}": tag["Value"] for tag in group.tags}
+    if service == "ec2" and action in INSTANCE_ACTIONS:
+        instance_id = fields["InstanceId.1"]
+        tags = ec2_backends[ACCOUNT][region].tags.get(instance_id, {})
+        return (f"arn:{PARTITION}:ec2:{here}:instance/{instance_id}",), {f"aws:ResourceTag/{key}": tags[key] for key in tags}
     if service == "autoscaling" and "InstanceId" in fields:  # the resource is the instance's group
         for group in list(autoscaling_backends[ACCOUNT][region].autoscaling_groups.values()):
             if any(state.instance.id == fields["InstanceId"] for state in list(group.instance_states)):

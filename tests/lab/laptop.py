@@ -64,13 +64,15 @@ class StackRegion(Region):
         super()._power_on(instance, asg)
 
     @contextmanager
-    def signed_in(self, role: str) -> Iterator[None]:
+    def signed_in(self, role: str, aws_region: str = REGION, bucket: str = BUCKET) -> Iterator[None]:
         """Use today's stack with one of its policies, instead of an administrator's rights."""
-        stack = json.dumps({"aws": {"bucket": BUCKET}})
-        self.client("ssm").put_parameter(Name=f"/zkboot/{CLUSTER}/stack", Value=stack, Type="String", Overwrite=True)
+        group = self.groups.get(f"{aws_region}-{CLUSTER}")
+        tls = group.plan.settings.get("zookeeper", {}).get("tls") if group else None
+        stack = json.dumps({"aws": {"bucket": bucket}, "zookeeper": {"tls": tls}})
+        self.client("ssm", aws_region).put_parameter(Name=f"/zkboot/{CLUSTER}/stack", Value=stack, Type="String", Overwrite=True)
         iam, user = self.client("iam"), {"UserName": f"{role}-{uuid.uuid4()}"}
         iam.create_user(**user)
-        words = {"partition": PARTITION, "account": ACCOUNT, "region": REGION, "bucket": BUCKET, "cluster": CLUSTER}
+        words = {"partition": PARTITION, "account": ACCOUNT, "region": aws_region, "bucket": bucket, "cluster": CLUSTER}
         for name in ROLES[: ROLES.index(role) + 1]:
             policy = Template(NODE_POLICY_TEMPLATE.with_name(f"{name}.json.tftpl").read_text())
             text = policy.substitute(words, backups=f"backups/{CLUSTER}/", streams=f"streams/{CLUSTER}/")
@@ -100,9 +102,9 @@ def open_stack_region(network: Network | None = None) -> Iterator[StackRegion]:
 
 
 @contextmanager
-def ship_metrics_to_log_group(region: Region) -> Iterator[str]:
+def ship_metrics_to_log_group(region: Region, aws_region: str = REGION) -> Iterator[str]:
     """Yield the path of a journal for all machines. The metrics in it go to the log group."""
-    logs, streams = region.client("logs"), set()
+    logs, streams = region.client("logs", aws_region), set()
 
     def ship() -> None:
         while entry := journal.recv(1 << 20).decode():

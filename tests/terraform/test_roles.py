@@ -43,6 +43,12 @@ TYPED: dict[str, tuple[str, ...]] = {
     "ec2 terminate-instances": ("rescuer", INSTANCE),
     "s3 cp .*/import/": ("rescuer", f"{BUCKET}/backups/CLUSTER/import/old.tar.gz", "s3:PutObject"),
     "ssm get-parameter(?!.*/super)": ("rescuer", f"{PARAMETERS}/client"),
+    "s3api copy-object": ("rescuer", f"{BUCKET}/control/CLUSTER/record.json", "s3:PutObject"),
+    "s3api restore-object": ("rescuer", f"{BUCKET}/backups/CLUSTER/1.tar.gz", "s3:RestoreObject"),
+    "ssm delete-parameter": ("rescuer", f"{PARAMETERS}/cluster-id"),
+    "ssm put-parameter .*/sasl": ("rescuer", f"{PARAMETERS}/sasl"),
+    "autoscaling cancel-instance-refresh": ("rescuer", GROUP),
+    "ec2 modify-volume": ("rescuer", f"ec2:{HERE}:volume/vol-CLUSTER"),
     # policies/README.md names these, under "Tasks for an administrator".
     "autoscaling attach-instances": ("administrator", GROUP),
     "autoscaling detach-instances": ("administrator", GROUP),
@@ -57,15 +63,9 @@ TYPED: dict[str, tuple[str, ...]] = {
     "route53 associate-vpc-with-hosted-zone": ("administrator", "*", "route53:AssociateVPCWithHostedZone"),
     "route53 create-vpc-association-authorization": ("administrator", "*"),
     "s3 rm": ("administrator", f"{BUCKET}/backups/CLUSTER/1.moved.json", "s3:DeleteObject"),
-    "s3api copy-object": ("administrator", f"{BUCKET}/control/CLUSTER/record.json", "s3:PutObject"),
-    "s3api restore-object": ("administrator", f"{BUCKET}/backups/CLUSTER/1.tar.gz", "s3:RestoreObject"),
     "service-quotas get-service-quota": ("administrator", "*", "servicequotas:GetServiceQuota"),
     "service-quotas request-service-quota-increase": ("administrator", "*", "servicequotas:RequestServiceQuotaIncrease"),
-    "ssm delete-parameter": ("administrator", f"{PARAMETERS}/cluster-id"),
-    "ssm delete-parameters": ("administrator", f"{PARAMETERS}/super"),
     "ssm get-parameter .*/super": ("administrator", f"{PARAMETERS}/super"),
-    "ssm get-parameters-by-path": ("administrator", PARAMETERS),
-    "ssm put-parameter .*/sasl": ("administrator", f"{PARAMETERS}/sasl"),
     "ssm start-session": ("administrator", INSTANCE),
 }
 

@@ -15,6 +15,7 @@ from zkboot.cli.backup_options import (
 )
 from zkboot.cli.backup_selection import choose_cluster_id_among_writers, open_selected_repository
 from zkboot.cli.command import (
+    CONFIRM_OPTION,
     REMOTE_CLUSTER_OPTIONS,
     HelpGroup,
     MemberExecution,
@@ -170,9 +171,14 @@ def _select_backup_to_verify(options: Namespace, settings: Settings, repository:
 
 @command(
     HelpGroup.BACKUPS,
-    "zkboot prune --dry-run",
+    "zkboot prune --dry-run\nzkboot prune --of FORMER_CLUSTER_ID --copies --cluster orders",
     option("--dry-run", "show which backups would be kept, and why; delete nothing"),
-    on_member=MemberExecution(SsmDocument.OPERATE, "--dry-run"),
+    option("--of CLUSTER_ID", "instead, delete all backups and the stream of this former cluster"),
+    option("--copies", "with --of: delete them in the copy bucket (backup.copy_bucket)"),
+    CONFIRM_OPTION,
+    on_member=MemberExecution(
+        SsmDocument.OPERATE, "--dry-run --of --copies --confirm", lambda options: options.of is None, rescue_flag="--of"
+    ),
 )
 def prune(options: Namespace) -> int:
     """Delete the backups that no retention rule keeps.
@@ -180,9 +186,18 @@ def prune(options: Namespace) -> int:
     The rules are backup.keep_count, keep_days, keep_daily, keep_weekly and keep_monthly. Every scheduled backup also prunes. Only
     verified backups count, and the newest verified backup is never deleted. If a listing or a manifest cannot be read, nothing is
     deleted.
+
+    The rules never delete the backups of another cluster, such as those that a move or a rehearsal leaves behind. For those, give
+    --of, and run the command for the active cluster. It lists the backups and asks. It refuses while the former cluster may run.
     """
     from zkboot.upkeep import backup_listing, prune, tasks
 
+    if options.of is not None:
+        from zkboot.cli.former_cluster_prune import prune_former_cluster
+
+        return prune_former_cluster(options)
+    if options.copies:
+        raise UsageError("--copies works only with --of:", "each scheduled backup prunes this cluster's own copies")
     settings = load_command_settings(options)
     repository = open_backup_buckets(settings).primary
     if options.dry_run:

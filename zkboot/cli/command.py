@@ -43,6 +43,12 @@ class MemberExecution(NamedTuple):
     document: SsmDocument
     flags: str = ""
     applies_to: Callable[[Namespace], bool] = lambda options: True  # if false, the command runs on the operator's machine
+    # With this flag, the command needs the document `rescue`.
+    rescue_flag: str | None = None
+
+    def for_arguments(self, argv: list[str]) -> "MemberExecution":
+        needs_rescue = any(word.partition("=")[0] == self.rescue_flag for word in argv)
+        return self._replace(document=SsmDocument.RESCUE) if needs_rescue else self
 
     def require_allowed_flags(self, argv: list[str]) -> None:
         for flag in (word.partition("=")[0] for word in argv if word.startswith("-")):
@@ -109,6 +115,9 @@ def parse_duration(text: str) -> float:
 
 CONFIRM_OPTION = option(
     "--confirm CLUSTER", "confirm with the cluster's name; without this option, the command asks for the name", default=""
+)
+RESTART_TIMEOUT_OPTION = option(
+    "--timeout TIME", "how long to wait for a rolling restart, from 1m to 1d; default: 2h", type=parse_duration, default=7200.0
 )
 REGION_OPTION = option("--region REGION", "the AWS region; default: AWS_REGION, or the region of your AWS profile")
 REMOTE_CLUSTER_OPTIONS = (

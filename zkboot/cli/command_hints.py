@@ -16,17 +16,23 @@ from zkboot.settings import redaction
 from zkboot.text import quote_for_shell
 
 COMMANDS_RUN_ON_MEMBER = (
-    *("plan", "config", "leave", "reseed", "create", "restart", "reload"),
+    *("plan", "config", "leave", "reseed", "create", "restart", "reload", "heap", "delete"),
     *("backup", "verify", "prune", "restore", "adopt", "import"),
 )
-COMMANDS_RUN_LOCALLY = ("status", "logs", "pause", "resume", "authority", "client", "backups", "history", "show", "top")
+COMMANDS_RUN_LOCALLY = (
+    *("status", "logs", "pause", "resume", "authority", "client", "cleanup"),
+    *("backups", "history", "show", "top"),
+)
 HISTORY_COMMANDS = ("history", "show", "top")
 BACKUP_READING_COMMANDS = ("backups", "verify", *HISTORY_COMMANDS)  # these commands accept --copies
 
 _SHELL_WORD_REGEX = r"""(?:\$?'[^']*'|"'"|[^\s`'";()])+(?<![.,:])"""
-_FLAGS_WITH_VALUE_REGEX = "--cluster|--region|--instance|--confirm|--set|--unit|--to|--from|--as-of|--of|issue|revoke"
+_FLAGS_WITH_VALUE_REGEX = (
+    "--cluster|--region|--instance|--confirm|--set|--unit|--to|--from|--as-of|--of|issue|revoke|(?<=client )replace"
+)
 _ARGUMENT_REGEX = (
-    rf"(?:{_FLAGS_WITH_VALUE_REGEX}) {_SHELL_WORD_REGEX}|--[a-z-]+|(?:renew|list)\b|(?=[/'$0-9]|[A-Z]{{2}}){_SHELL_WORD_REGEX}"
+    rf"(?:{_FLAGS_WITH_VALUE_REGEX}) {_SHELL_WORD_REGEX}|--[a-z-]+|(?:renew|replace|list|max)\b"
+    rf"|(?=[/'$0-9]|[A-Z]{{2}}){_SHELL_WORD_REGEX}"
 )
 # What follows a command may say where to type it: `zkboot reseed` on i-0a1, `zkboot adopt` here.
 ZKBOOT_COMMAND_PATTERN = re.compile(

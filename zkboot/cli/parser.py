@@ -16,6 +16,8 @@ from typing import Any, NoReturn
 from zkboot.cli import (
     backup_commands,
     backup_selection,
+    cleanup_command,
+    heap_commands,
     history_commands,
     inspection_commands,
     maintenance_commands,
@@ -78,6 +80,8 @@ COMMAND_MODULES = (
     inspection_commands,
     repair_commands,
     maintenance_commands,
+    heap_commands,
+    cleanup_command,
     backup_commands,
     history_commands,
     restore_command,

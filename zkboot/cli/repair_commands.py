@@ -6,6 +6,7 @@ from argparse import Namespace
 from zkboot.cli.command import (
     CONFIRM_OPTION,
     REMOTE_CLUSTER_OPTIONS,
+    RESTART_TIMEOUT_OPTION,
     HelpGroup,
     MemberExecution,
     SsmDocument,
@@ -146,23 +147,30 @@ def run_new_generation_command(options: Namespace, command_name: str, effect: st
 
 @command(
     HelpGroup.REPAIR,
-    "zkboot authority renew --cluster orders --region eu-west-1",
-    option("task renew", "take the next step of the rotation", choices=["renew"]),
+    "zkboot authority renew --cluster orders --region eu-west-1\nzkboot authority replace --cluster orders",
+    option("task renew|replace", "renew CAs that expire soon, or replace them after a theft", choices=["renew", "replace"]),
+    RESTART_TIMEOUT_OPTION,
+    CONFIRM_OPTION,
     *REMOTE_CLUSTER_OPTIONS,
 )
 def authority(options: Namespace) -> int:
-    """Rotate the certificate authorities (CAs) for TLS and mTLS.
+    """Renew or replace the certificate authorities (CAs) for TLS and mTLS.
 
-    Use this command if the CAs expire soon. A rotation has several steps, and each run says when to run the command again.
-    Clients get their new file once every member trusts the new CA. No server restarts. The old CAs stay valid for 60 more days.
+    Use `renew` if the CAs expire soon. A renewal has several steps, and each run says when to run the command again. Clients get
+    their new file once every member trusts the new CA. No server restarts. The old CAs stay valid for 60 more days.
 
-    If the key of a member or a CA was stolen, first delete the SSM parameter /zkboot/CLUSTER/ca. The old CAs then get no such
-    grace period. In both cases, the keys of applications stay valid until you run `zkboot client revoke`.
+    Use `replace` if the key of a member or a CA was stolen. It replaces the CAs, all clients' keys and the super password at
+    once, restarts the servers, and waits. No client with TLS can connect until it has its new file. The thief is locked out when
+    the command exits with 0. After any other end, run it again.
 
-    The command needs your own credentials (AWS_PROFILE), with ssm:GetParameter and ssm:PutParameter for /zkboot/CLUSTER/ca and
-    /zkboot/CLUSTER/client. The instance role may not overwrite these parameters.
+    The command needs your own credentials (AWS_PROFILE), with the IAM policy `rescuer`. For `renew`, ssm:GetParameter and
+    ssm:PutParameter for /zkboot/CLUSTER/ca and /zkboot/CLUSTER/client are enough.
     """
     from zkboot.operator import ca_rotation
 
+    if options.task == "replace":
+        from zkboot.cli import stolen_keys
+
+        return stolen_keys.replace_all_keys(options)
     make_logger(options)(ca_rotation.advance_ca_rotation(options))
     return EXIT_DONE

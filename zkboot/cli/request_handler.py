@@ -106,7 +106,7 @@ def handle_request(answer_options: Namespace, parse: Callable[[list[str]], Names
     options = parse(request.argv)
     definition: Command = options.definition
     member_execution = definition.on_member
-    if member_execution is None or member_execution.document is not document:
+    if member_execution is None or member_execution.for_arguments(request.argv).document is not document:
         raise UsageError(f"the document {document} does not run `zkboot {options.command}`")
     member_execution.require_allowed_flags(request.argv)
     options.config = answer_options.config

@@ -22,7 +22,7 @@ from zkboot.tls.client_trust import read_trust_list_from_ssm
 from zkboot.world import StateStore
 
 SECONDS_UNTIL_CA_IS_TRUSTED = 2 * 3600.0  # after this time, every running member trusts a new CA
-STOLEN_KEY_DOCS_LINK = "docs/security.md#a-key-was-stolen"
+STOLEN_KEY_DOCS_LINK = "docs/revoking-access.md#a-key-was-stolen"
 
 
 class RotationStep(NamedTuple):
@@ -73,8 +73,8 @@ def _warn_of_application_keys(store: StateStore, cluster: str) -> str:
     if not names:
         return ""
     return (
-        f". WARNING: the keys of {names} stay valid, also if you issue them again. For each one that may be stolen, first run"
-        f" `zkboot client revoke NAME`; see {STOLEN_KEY_DOCS_LINK}"
+        f". WARNING: the keys of {names} stay valid, also if you issue them again. For each one that may be stolen, run"
+        f" `zkboot client replace NAME`; see {STOLEN_KEY_DOCS_LINK}"
     )
 
 

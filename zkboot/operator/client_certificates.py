@@ -32,6 +32,22 @@ class ClientCertificate(NamedTuple):
     expires: str  # a date; "" for the shared certificate, which is renewed with the CAs
 
 
+def is_client_name(name: str) -> bool:
+    return CLUSTER_NAME.matches(name) and name not in RESERVED_CLIENT_NAMES
+
+
+def format_fetch_command(settings: Settings, parameter: str) -> str:
+    return (
+        f"aws ssm get-parameter --region {settings.aws.region} --name {parameter} --with-decryption"
+        " --query Parameter.Value --output text"
+    )
+
+
+def describe_anonymous_access(settings: Settings) -> str:
+    """Return a suffix for a message about a revoked key, or "" if only clients with a login can connect."""
+    return "" if settings.zookeeper.tls == "required" else '; without zookeeper.tls = "required", clients need no certificate'
+
+
 def list_certificates(store: StateStore, cluster: str) -> list[ClientCertificate]:
     accepted = client_trust.read_trust_list(store, cluster)
     shared = ClientCertificate(
@@ -55,7 +71,7 @@ def issue_certificate(store: StateStore, settings: Settings, name: str, ca_file:
         f"{name!r} cannot name a client",
         f"use {CLUSTER_NAME.description}, but no - at the start, and not {', '.join(RESERVED_CLIENT_NAMES)}",
     )
-    if not CLUSTER_NAME.matches(name) or name in RESERVED_CLIENT_NAMES:
+    if not is_client_name(name):
         raise invalid_name
     company_ca = None if ca_file is None else external_ca.read_ca_certificate(ca_file, cluster, now)
     shared_file = store.get_secret(ca_parameters.build_parameter_names(cluster)[1])
@@ -63,7 +79,8 @@ def issue_certificate(store: StateStore, settings: Settings, name: str, ca_file:
         raise ZkbootError(f"cluster {cluster} has no TLS yet", 'set zookeeper.tls = "on" first')
     known_ledger = client_ledger.read_ledger(store, cluster)
     accepted = client_trust.read_trust_list(store, cluster).without_revoked(known_ledger.entries)
-    if name.startswith("-") and name not in accepted.cas:  # 0.8.0 has issued such names, and they need the servers' new CAs too
+    # 0.8.0 has issued such names, and they need new CAs and new keys too.
+    if name.startswith("-") and name not in {*accepted.cas, *known_ledger.entries}:
         raise invalid_name
     if len({name, *accepted.cas}) > MAX_CLIENT_CERTIFICATES:
         raise ZkbootError(
@@ -131,6 +148,13 @@ def revoke_certificate(store: StateStore, settings: Settings, name: str) -> None
         with translate_aws_errors("ssm:DeleteParameter", f"the revoked {parameter}"), suppress(ssm.exceptions.ParameterNotFound):
             ssm.delete_parameter(Name=parameter)
     _write_accepted_clients(store, cluster, accepted.without_revoked(known_ledger.entries | revocations))
+
+
+def remove_revoked_from_trust_list(store: StateStore, cluster: str) -> None:
+    listed = client_trust.read_trust_list(store, cluster)
+    accepted = listed.without_revoked(client_ledger.read_ledger(store, cluster).entries)
+    if accepted != listed:
+        _write_accepted_clients(store, cluster, accepted)
 
 
 def trigger_certificate_reload(world: World, settings: Settings) -> None:

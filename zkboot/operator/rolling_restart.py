@@ -3,6 +3,7 @@
 The command lists all members in the cluster record. The members then restart by themselves (`zkboot.policy.rolling_restart`).
 """
 
+import json
 import math
 import secrets
 from collections.abc import Callable, Iterable
@@ -87,8 +88,20 @@ def abort_rolling_restart(world: World, settings: Settings) -> str:
     record, etag = records.read_record(world.store, settings.cluster) or (None, "")
     if record is None or not record.restart.waiting:
         return "no `zkboot restart` is under way; restarts for TLS wait during `zkboot pause`"
+    note = json.dumps({"schema": 1, "revision": record.revision}).encode()
+    records.put_and_confirm(world.store, _build_abort_key(settings.cluster), note, read_last_abort(world.store, settings.cluster))
     _write_restart_to_record(world, settings, record._replace(restart=RollingRestart((), record.restart.current)), etag)
     return "the rolling restart is cancelled; a server that has not restarted keeps its super password"
+
+
+def read_last_abort(store: StateStore, cluster: str) -> str:
+    """Return a value that changes each time that a restart is cancelled. In the record, such a restart looks finished."""
+    stored = store.get(_build_abort_key(cluster))
+    return stored.etag if stored else ""
+
+
+def _build_abort_key(cluster: str) -> str:
+    return f"control/{cluster}/restart-aborted.json"
 
 
 def require_members_support_restart(store: StateStore, cluster: str, members: Iterable[str]) -> None:

@@ -1,6 +1,6 @@
 """Parses and builds the values of two SSM parameters: the CAs with their keys, and the PEM bundle that all clients can share.
 
-Only nodes may read the parameter with the CAs. It contains PEM blocks: each key is followed by its certificate, the oldest CA
+Clients may not read the parameter with the CAs. It contains PEM blocks: each key is followed by its certificate, the oldest CA
 first. A new CA is trusted at once. It signs certificates for members only after every client had enough time to learn of it. The
 old CA is trusted until the last certificate that it signed has expired.
 """
@@ -79,7 +79,7 @@ def serialize_cas(authorities: ClusterCas) -> str:
 
 def parse_cas(text: str, cluster: str, parameter: str) -> ClusterCas:
     """Parse the parameter with the CAs. Raises `UnknownFact` if the text is not valid, or belongs to another cluster."""
-    advice = "put the right value back, or delete the parameter and run `zkboot authority renew`"
+    advice = "put the right value back; or run `zkboot authority replace`, after which every client needs a new file"
     try:
         cas = tuple(_parse_key_certificate_pairs(text))
     except ValueError as error:

@@ -1,7 +1,6 @@
 """The manual's procedures for SASL and for stolen keys, typed against real servers. Access that was taken away is gone."""
 
 import re
-import shlex
 import socket
 import ssl
 from collections.abc import Iterator
@@ -27,6 +26,7 @@ from tests.lab.laptop import (
     ship_metrics_to_log_group,
 )
 from tests.lab.machines import Machine
+from tests.lab.on_call import type_block
 from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, force_full_check, read_cluster_record
 from tests.lab.settings import LONG_TIMEOUTS, deep_merge
 from tests.lab.tls import CONFIRM, ELECTION_PORT, presents_certificate_of, read_authorities, read_super_password, run_zkboot_ok
@@ -40,25 +40,14 @@ pytestmark = pytest.mark.filterwarnings("ignore:(?s).*(RequireSasl|AuthFailed)Er
 
 
 class Operator(NamedTuple):
-    """An operator who follows docs/revoking-access.md and docs/sasl.md."""
+    """An operator who follows docs/revoking-access.md and docs/sasl.md, with the policy `rescuer`."""
 
     zk: Group
     agents: SsmAgents
 
     def type(self, page: str, marker: str, users: str = "") -> str:
         """Type the manual's block that has this text. `users` is the content of users.txt. Returns what zkboot has printed."""
-        printed = ""
-        for command in re.split(r" && |\n", find_manual_block(page, marker).strip()):
-            words = shlex.split(command.replace(f" --cluster {CLUSTER}", ""))
-            if words[:3] == ["aws", "ssm", "put-parameter"]:
-                self.store(words[words.index("--name") + 1], users)
-            elif words[:3] == ["aws", "ssm", "delete-parameter"]:
-                self.zk.region.client("ssm").delete_parameter(Name=words[words.index("--name") + 1])
-            else:
-                assert words[0] == "zkboot", command
-                asks = "restart" in words or "revoke" in words
-                printed += run_zkboot_ok(*words[1:], *(CONFIRM if asks else ()), *(WAIT[2:] if "--wait" in words else ()))
-        return printed
+        return type_block(page, marker, {"file://users.txt": users})
 
     def store(self, name: str, value: str) -> None:
         self.zk.region.client("ssm").put_parameter(Name=name, Value=value, Type="SecureString", Overwrite=True)
@@ -84,7 +73,8 @@ def operated_cluster(monkeypatch: pytest.MonkeyPatch, size: int, users: str = ""
         zk = region.cluster(size, settings=settings, environment=lambda index: {"ZKBOOT_LAB_JOURNAL": journal})
         zk.wait_until(lambda: zk.in_service(size), "all serve", LONG_TIMEOUT_SECONDS)
         run_zkboot_ok(*WAIT)
-        yield Operator(zk, agents)
+        with region.signed_in("rescuer"):
+            yield Operator(zk, agents)
 
 
 def login(name: str, word: str) -> dict[str, Any]:
@@ -203,7 +193,7 @@ def test_a_stolen_key_of_each_kind_is_locked_out(monkeypatch: pytest.MonkeyPatch
         zk.wait_until(lambda: count_accepting(zk, solr) == size, "all know the applications", LONG_TIMEOUT_SECONDS)
         assert all(can_connect(zk, key) for key in (billing, shared, as_member)) and accepts_as_member(zk.living[0], members_key)
 
-        assert "the keys of billing, solr stay valid" in operator.type("revoking-access.md", "delete-parameter")
+        assert "are locked out" in operator.type("revoking-access.md", "authority replace")
         assert "the former key of billing stays valid" in run_zkboot_ok("client", "issue", "billing")
         new_shared = fetch_client_options(zk, "client")
         thief = {"ca": new_shared["ca"]}  # a client that refused the servers' new certificates would prove nothing
@@ -211,22 +201,26 @@ def test_a_stolen_key_of_each_kind_is_locked_out(monkeypatch: pytest.MonkeyPatch
         assert (
             not any(accepts_as_member(member, members_key) for member in zk.living) and read_super_password(zk) != former_password
         )
+        assert count_accepting(zk, billing | thief) == 0
+        billing, solr = (fetch_client_options(zk, name) for name in ("clients/billing", "clients/solr"))
         assert count_accepting(zk, new_shared) == count_accepting(zk, billing | thief) == size
 
         operator.agents.running = False
         untold = run_zkboot_cli("client", "revoke", "solr", *CONFIRM)
         assert untold.code == 3 and "may still accept its certificate" in untold.err
-        operator.agents.running = True
 
         with ensemble.client(zk.living[0].address, 30, **billing | thief) as open_connection:
+            unfinished = run_zkboot_cli("client", "replace", "billing", *CONFIRM)
+            assert unfinished.code and "the thief may still have access" in unfinished.err
+            operator.agents.running = True
             assert gets_answer(open_connection)
-            operator.type("revoking-access.md", "revoke billing")
+            operator.type("revoking-access.md", "replace billing")
             assert not gets_answer(open_connection)
         assert count_accepting(zk, billing | thief) == count_accepting(zk, solr | thief) == 0
         assert count_accepting(zk, fetch_client_options(zk, "clients/billing")) == size
 
-        operator.type("revoking-access.md", "revoke shared")
-        assert count_accepting(zk, new_shared) == 0 and count_accepting(zk, fetch_client_options(zk, "clients/client")) == size
+        operator.type("revoking-access.md", "replace shared")
+        assert count_accepting(zk, new_shared) == 0 and count_accepting(zk, fetch_client_options(zk, "client")) == size
 
 
 @pytest.mark.slow

@@ -13,6 +13,7 @@ from zkboot.settings.keys import Settings
 from zkboot.settings.sasl_properties import JAAS_CONFIG_PROPERTY, get_managed_jaas_path
 from zkboot.zookeeper.config import dynamic_config, tls_files
 from zkboot.zookeeper.data import startup_digest_check
+from zkboot.zookeeper.process import raised_heap
 
 MAIN_CLASS = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
 
@@ -40,7 +41,7 @@ def build_arguments(settings: Settings, memory_bytes: int, logback_path: str = "
     """Return the JVM's arguments for a machine with this much memory. `logback_path` replaces ZooKeeper's own logback.xml."""
     node = settings.node
     zookeeper = settings.zookeeper
-    heap = zookeeper.heap or sizing.compute_heap_size(memory_bytes)
+    heap = raised_heap.read_effective_heap(settings, memory_bytes)
     tls_state = tls_files.read_state(node.conf_dir)
     jaas = get_managed_jaas_path(settings)
     jute_extrasize = sizing.compute_jute_extrasize(zookeeper.jute_maxbuffer, sizing.parse_jvm_size(heap))
@@ -107,7 +108,7 @@ def check_heap_flags(settings: Settings) -> None:
 
     If `zookeeper.heap` is set, the flags were already checked when the settings were read.
     """
-    heap = settings.zookeeper.heap or sizing.compute_heap_size(sizing.read_total_memory_bytes())
+    heap = raised_heap.get_configured_heap(settings, sizing.read_total_memory_bytes())
     for flag in settings.zookeeper.jvm_flags:
         if sizing.is_initial_heap_above_max(flag, heap):
             raise SettingsError(

@@ -1,0 +1,124 @@
+"""`zkboot cleanup`: a rehearsal of the same name was destroyed in another region. AWS_REGION is production's."""
+
+from collections.abc import Iterator
+from typing import Any
+from uuid import uuid4
+
+import pytest
+
+from tests.lab.iam import ACCOUNT
+from tests.lab.laptop import CLUSTER, CliResult, StackRegion, open_stack_region, run_zkboot_cli
+from tests.lab.region import REGION
+from tests.lab.schema import parse_and_validate
+from zkboot.aws.route53 import Route53MemberNames
+from zkboot.cli import cleanup_command
+from zkboot.errors import AccessDenied
+from zkboot.remote import leftovers
+from zkboot.settings.keys import Aws, Dns, Settings
+
+REHEARSAL = "eu-central-1"
+DNS_NAME = "zk.orders.internal"
+NEIGHBOUR = "/zkboot/orders-2/ca"
+PARAMETERS = {NEIGHBOUR, "/zkboot/orders/cluster-id", *(f"/zkboot/orders/clients/app{number}" for number in range(11))}
+
+
+@pytest.fixture(scope="module")
+def account() -> Iterator[StackRegion]:
+    with open_stack_region() as region:
+        region.cluster(0)
+        yield region
+
+
+@pytest.fixture
+def region(account: StackRegion, monkeypatch: pytest.MonkeyPatch) -> Iterator[StackRegion]:
+    for place in (REGION, REHEARSAL):
+        ssm = account.client("ssm", place)
+        for name in PARAMETERS - list_parameters(account, place):
+            ssm.put_parameter(Name=name, Value=f"id-{place}", Type="SecureString")
+    # The emulator needs a second for each further region.
+    list_all = leftovers.list_enabled_regions
+    monkeypatch.setattr(leftovers, "list_enabled_regions", lambda aws: {*list_all(aws)} & {REGION, REHEARSAL})
+    yield account
+    account.client("ssm", REHEARSAL).delete_parameters(Names=["/zkboot/orders/stack"])
+    assert list_parameters(account, REGION) == PARAMETERS
+
+
+def list_parameters(region: StackRegion, place: str = REHEARSAL) -> set[str]:
+    return {*region.client("ssm", place).get_paginator("describe_parameters").paginate().search("Parameters[].Name")}
+
+
+def clean_up(*more: str) -> CliResult:
+    return run_zkboot_cli("cleanup", "--region", REHEARSAL, "--confirm", CLUSTER, *more)
+
+
+def launch_member(region: StackRegion, place: str) -> Any:
+    tags = [{"ResourceType": "instance", "Tags": [{"Key": "zkboot:cluster", "Value": CLUSTER}]}]
+    ec2 = region.client("ec2", place)
+    return ec2.run_instances(ImageId="ami-12345678", MinCount=1, MaxCount=1, TagSpecifications=tags)["Instances"][0]
+
+
+def publish_names(region: StackRegion, address: str) -> Route53MemberNames:
+    zone = region.client("route53").create_hosted_zone(Name="orders.internal", CallerReference=uuid4().hex)["HostedZone"]
+    dns = Dns(name=DNS_NAME, zone_id=zone["Id"].rpartition("/")[2])
+    names = Route53MemberNames(Settings(CLUSTER, Aws("", region=REGION), dns=dns))
+    names.update_records({1: address}, frozenset({1}))
+    return names
+
+
+def test_it_lists_and_asks_before_it_deletes(region: StackRegion) -> None:
+    unconfirmed = clean_up("--confirm", "no")
+    assert unconfirmed.code == 2 and f"(id-{REHEARSAL}) in account {ACCOUNT}, region {REHEARSAL}" in unconfirmed.out
+    assert {name for name in PARAMETERS if name not in unconfirmed.out} == {NEIGHBOUR}
+    assert parse_and_validate(clean_up("--dry-run", "--json").out, "message") and list_parameters(region) == PARAMETERS
+    assert clean_up().code == 0 and list_parameters(region) == {NEIGHBOUR}
+    assert "there is nothing to delete" in clean_up().out
+
+
+def test_the_wrong_region_is_refused_although_production_is_scaled_to_zero(region: StackRegion) -> None:
+    refused = run_zkboot_cli("cleanup", "--confirm", CLUSTER)
+    assert refused.code == 1 and f"region {REGION} may run: it still has the Auto Scaling group" in refused.err
+
+
+def test_a_stopped_instance_without_a_group_may_run(region: StackRegion) -> None:
+    instance = launch_member(region, REHEARSAL)["InstanceId"]
+    region.client("ec2", REHEARSAL).stop_instances(InstanceIds=[instance])
+    refused = clean_up()
+    region.client("ec2", REHEARSAL).delete_tags(Resources=[instance], Tags=[{"Key": "zkboot:cluster"}])
+    assert instance in refused.err and list_parameters(region) == PARAMETERS
+
+
+def test_an_apply_during_the_question_stops_it(region: StackRegion, monkeypatch: pytest.MonkeyPatch) -> None:
+    def apply(*_: object) -> None:
+        region.client("ssm", REHEARSAL).put_parameter(Name="/zkboot/orders/stack", Value="{}", Type="String")
+
+    monkeypatch.setattr(cleanup_command, "confirm_with_cluster_name", apply)
+    assert "terraform destroy" in clean_up().err and list_parameters(region) > PARAMETERS
+
+
+def test_records_stay_if_they_resolve_to_a_member_in_another_region(region: StackRegion) -> None:
+    production = launch_member(region, REGION)["PrivateIpAddress"]
+    used, unused = publish_names(region, production), publish_names(region, "192.0.2.1")
+    assert "stay, because they resolve to" in clean_up("--dns-name", DNS_NAME).out
+    assert used.resolves_to(production) and not unused.resolves_to("192.0.2.1")
+
+
+def test_a_region_that_cannot_be_asked_may_use_the_records(region: StackRegion, monkeypatch: pytest.MonkeyPatch) -> None:
+    def list_instances(aws: Aws, tag_filter: object) -> list[Any]:
+        if aws.region == REGION:
+            raise AccessDenied("ec2:DescribeInstances is denied")
+        return []
+
+    names = publish_names(region, "192.0.2.2")
+    monkeypatch.setattr(leftovers, "_list_living_instances", list_instances)
+    assert "leave out --dns-name" in clean_up("--dns-name", DNS_NAME).err and names.resolves_to("192.0.2.2")
+
+
+@pytest.mark.parametrize(("labels", "ttl"), [(["db"], 30), (["db", *(f"db-{number}" for number in range(1, 7))], 300)])
+def test_the_records_of_another_service_stay(region: StackRegion, labels: list[str], ttl: int) -> None:
+    route53 = region.client("route53")
+    zone = route53.create_hosted_zone(Name="shop.internal", CallerReference=uuid4().hex)["HostedZone"]["Id"]
+    fields = {"Type": "A", "TTL": ttl, "ResourceRecords": [{"Value": "192.0.2.3"}]}
+    changes = [{"Action": "CREATE", "ResourceRecordSet": {"Name": f"{label}.shop.internal", **fields}} for label in labels]
+    route53.change_resource_record_sets(HostedZoneId=zone, ChangeBatch={"Changes": changes})
+    assert clean_up("--dns-name", "db.shop.internal").code == 0
+    assert "192.0.2.3" in str(route53.list_resource_record_sets(HostedZoneId=zone))

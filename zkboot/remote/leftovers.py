@@ -1,0 +1,141 @@
+"""Finds and deletes what the instances have created, and `terraform destroy` therefore leaves: SSM parameters and DNS records."""
+
+from collections.abc import Iterator
+from typing import Any, NamedTuple
+
+from zkboot import parallel
+from zkboot.aws.route53 import TTL_SECONDS, Route53MemberNames
+from zkboot.aws.s3_store import S3Store
+from zkboot.aws.session import get_shared_clients, translate_aws_errors
+from zkboot.errors import UnknownFact, ZkbootError
+from zkboot.policy.dns_names import ALWAYS_PUBLISHED_NUMBERS, server_dns_name
+from zkboot.remote.discovery import CLUSTER_TAG
+from zkboot.settings.keys import Aws, Dns, Settings
+
+LIVING_STATES = ["pending", "running", "stopping", "stopped", "shutting-down"]
+PARALLEL_REGIONS = 8
+MAX_PARAMETERS_PER_DELETE = 10
+
+
+class ZoneRecords(NamedTuple):
+    """The members' records in one hosted zone, as Route 53 lists them."""
+
+    zone_id: str
+    record_sets: list[Any]
+    # The instance of any cluster to which a record resolves. Such records are not deleted.
+    used_by: str
+
+
+class Leftovers(NamedTuple):
+    account: str
+    cluster_id: str | None
+    parameters: list[str]
+    zones: list[ZoneRecords]
+
+
+def describe_stack_remains(aws: Aws, cluster: str) -> str:
+    """Name the groups and the instances of a cluster in a region, or return "" if there are none. Raises UnknownFact.
+
+    A group without instances counts, and so does a stopped instance, because both can serve again.
+    """
+    tag_filter = {"Name": f"tag:{CLUSTER_TAG}", "Values": [cluster]}
+    with translate_aws_errors("autoscaling:DescribeAutoScalingGroups", aws.region):
+        paginator = get_shared_clients(aws).get_client("autoscaling").get_paginator("describe_auto_scaling_groups")
+        groups = list(paginator.paginate(Filters=[tag_filter]).search("AutoScalingGroups[].AutoScalingGroupName"))
+    if groups:
+        return f"the Auto Scaling group {min(groups)}"
+    return ", ".join(f"the instance {instance['InstanceId']}" for instance in _list_living_instances(aws, tag_filter))
+
+
+def read_cluster_id(aws: Aws, cluster: str) -> str | None:
+    return S3Store(Settings(cluster, aws)).get_secret(f"/zkboot/{cluster}/cluster-id")
+
+
+def find_leftovers(aws: Aws, cluster: str, dns_name: str) -> Leftovers:
+    """Return what is left of a destroyed stack. Raises ZkbootError while the cluster may run, and UnknownFact."""
+    clients = get_shared_clients(aws)
+    with translate_aws_errors("sts:GetCallerIdentity", "your credentials"):
+        account = clients.get_client("sts").get_caller_identity()["Account"]
+    prefix = f"/zkboot/{cluster}/"
+    with translate_aws_errors("ssm:GetParametersByPath", prefix):
+        pages = clients.get_client("ssm").get_paginator("get_parameters_by_path").paginate(Path=prefix, Recursive=True)
+        # The cluster id is deleted last, so that a second run can still name the cluster.
+        parameters = sorted(pages.search("Parameters[].Name"), key=lambda name: (name == f"{prefix}cluster-id", name))
+    cluster_id = read_cluster_id(aws, cluster)
+    stack_parameter = f"Terraform's parameter {prefix}stack" if f"{prefix}stack" in parameters else ""
+    if remains := describe_stack_remains(aws, cluster) or stack_parameter:
+        raise ZkbootError(
+            f"nothing was deleted, because {describe_cluster(cluster, cluster_id, account, aws.region)} may run: it still has"
+            f" {remains}",
+            "if you mean another cluster of this name, correct --region or AWS_PROFILE. Otherwise run `terraform destroy` first,"
+            " and wait until the instances are terminated",
+        )
+    return Leftovers(account, cluster_id, parameters, list(_find_zone_records(aws, cluster, dns_name)) if dns_name else [])
+
+
+def describe_cluster(cluster: str, cluster_id: str | None, account: str, region: str) -> str:
+    return f"cluster {cluster} ({cluster_id or 'no cluster id'}) in account {account}, region {region}"
+
+
+def delete_leftovers(aws: Aws, leftovers: Leftovers) -> None:
+    """Delete the unused records and the parameters. Route 53 refuses the deletion of a record that has changed meanwhile."""
+    clients = get_shared_clients(aws)
+    for zone in leftovers.zones:
+        if not zone.used_by:
+            changes = [{"Action": "DELETE", "ResourceRecordSet": record_set} for record_set in zone.record_sets]
+            with translate_aws_errors("route53:ChangeResourceRecordSets", f"the hosted zone {zone.zone_id}"):
+                route53 = clients.get_client("route53")
+                route53.change_resource_record_sets(HostedZoneId=zone.zone_id, ChangeBatch={"Changes": changes})
+    for start in range(0, len(leftovers.parameters), MAX_PARAMETERS_PER_DELETE):
+        names = leftovers.parameters[start : start + MAX_PARAMETERS_PER_DELETE]
+        with translate_aws_errors("ssm:DeleteParameters", ", ".join(names)):
+            clients.get_client("ssm").delete_parameters(Names=names)
+
+
+def _find_zone_records(aws: Aws, cluster: str, dns_name: str) -> Iterator[ZoneRecords]:
+    """Yield the records of this name that a leader has written. A mistyped name must not select another service's records."""
+    with translate_aws_errors("route53:ListHostedZones", "this account"):
+        pages = get_shared_clients(aws).get_client("route53").get_paginator("list_hosted_zones").paginate()
+        zone_ids = [
+            zone["Id"].rpartition("/")[2] for zone in pages.search("HostedZones") if f"{dns_name}.".endswith(zone["Name"])
+        ]
+    published_names = {server_dns_name(dns_name, number) for number in ALWAYS_PUBLISHED_NUMBERS}
+    for zone_id in zone_ids:
+        listed = Route53MemberNames(Settings(cluster, aws, dns=Dns(name=dns_name, zone_id=zone_id))).list_member_record_sets()
+        own = {record_set: fields for record_set, fields in listed.items() if fields.get("TTL") == TTL_SECONDS}
+        if published_names <= {record_set.name for record_set in own}:
+            addresses = {address for record_set in own for address in record_set.addresses}
+            yield ZoneRecords(zone_id, list(own.values()), _find_instance_with_address(aws, addresses))
+
+
+def _find_instance_with_address(aws: Aws, addresses: set[str]) -> str:
+    """Name an instance of any cluster that has one of these addresses, or return "".
+
+    All regions of the account are asked, because a hosted zone is global: after a move, another region writes the same names.
+    """
+
+    def search_region(region: str) -> str:
+        for instance in _list_living_instances(aws._replace(region=region), {"Name": "tag-key", "Values": [CLUSTER_TAG]}):
+            if addresses & {instance.get("PrivateIpAddress"), instance.get("Ipv6Address")}:
+                return f"{instance['InstanceId']} in {region}"
+        return ""
+
+    try:
+        return max(parallel.map_in_threads(search_region, list_enabled_regions(aws), PARALLEL_REGIONS))
+    except UnknownFact as error:
+        raise UnknownFact(
+            f"nothing was deleted, because it is unknown whether another cluster uses the DNS records: {error.problem}",
+            "try again; or leave out --dns-name, and delete the records in Route 53's console",
+        ) from error
+
+
+def list_enabled_regions(aws: Aws) -> list[str]:
+    with translate_aws_errors("ec2:DescribeRegions", "this account"):
+        return [region["RegionName"] for region in get_shared_clients(aws).get_client("ec2").describe_regions()["Regions"]]
+
+
+def _list_living_instances(aws: Aws, tag_filter: dict[str, Any]) -> list[Any]:
+    with translate_aws_errors("ec2:DescribeInstances", aws.region):
+        paginator = get_shared_clients(aws).get_client("ec2").get_paginator("describe_instances")
+        pages = paginator.paginate(Filters=[tag_filter, {"Name": "instance-state-name", "Values": LIVING_STATES}])
+        return list(pages.search("Reservations[].Instances[]"))
