@@ -1,11 +1,9 @@
-"""The steps of docs/disaster-recovery.md, typed on an operator's machine, and what may follow them."""
+"""Moves, break-ins and restores from the copy bucket, typed on an operator's machine, and what may follow them."""
 
-import json
 import re
 import shlex
 import time
 from collections.abc import Iterator
-from typing import Any
 from uuid import uuid4
 
 import pytest
@@ -20,15 +18,10 @@ from tests.lab.region import REGION, Region
 from tests.lab.restores import CONFIRM, ensure_current_backup, lose_all_disks
 from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, read_cluster_record, wait_for_log_line
 from tests.lab.stage import Stage
-from tests.lab.stream_checks import list_stored_segments
 from tests.lab.vault import VAULT_BUCKET, VAULT_REGION
 from tests.scenarios.copies import ADOPT_ID_FLAGS, COPY_BUCKET, create_ensemble_with_copies, terminate_all
+from tests.scenarios.regions import IN_VAULT, NEW_BUCKET, NO_RECORD, TO_VAULT, applied, launched, production, seen, typed, write
 from zkboot.stream import segments
-
-TO_VAULT = {"copy_bucket": VAULT_BUCKET, "copy_region": VAULT_REGION}
-IN_VAULT = f"s3://{VAULT_BUCKET}/backups/zk/"
-NEW_BUCKET = "zkboot-lab-new"
-NO_RECORD = "halted: cluster zk has no record"
 
 
 @pytest.fixture
@@ -38,74 +31,6 @@ def region(stage: Stage) -> Iterator[Region]:
         laptop.SsmAgents(region, patch)
         patch.setattr(laptop, "CLUSTER", "zk")
         yield region
-
-
-def applied(
-    region: Region, size: int, aws_region: str = REGION, name: str = "zk", more: Any = (), tls: str = "off", **backup: str
-) -> Group:
-    """Launch a stack with a bucket of its own region, and with these `more` statements for its role."""
-    bucket = BUCKET if aws_region == REGION else NEW_BUCKET
-    if bucket == NEW_BUCKET:
-        region.client("s3", VAULT_REGION).create_bucket(
-            Bucket=bucket, CreateBucketConfiguration={"LocationConstraint": VAULT_REGION}
-        )
-    zk = region.group(0, name=name, aws_region=aws_region, bucket=bucket, settings={"backup": backup, "zookeeper": {"tls": tls}})
-    if statements := [*more, *(vault.copy_statements() if backup else ())]:
-        vault.grant_to_role(region, vault.node_role_arn(aws_region, name), statements)
-    return launched(zk, size)
-
-
-def launched(zk: Group, size: int) -> Group:
-    """Make the group known to `zkboot --cluster`, as Terraform does, and scale it."""
-    plan = zk.plan
-    tag = {"ResourceId": plan.name, "ResourceType": "auto-scaling-group", "Key": "zkboot:cluster", "Value": plan.cluster}
-    zk.region.client("autoscaling", plan.aws_region).create_or_update_tags(Tags=[tag | {"PropagateAtLaunch": False}])
-    stack = json.dumps({"aws": {"bucket": plan.bucket}, **plan.settings})
-    zk.region.client("ssm", plan.aws_region).put_parameter(Name=f"/zkboot/{plan.cluster}/stack", Value=stack, Type="String")
-    zk.region.client("logs", plan.aws_region).create_log_group(logGroupName=f"/zkboot/{plan.cluster}")
-    zk.scale(size)
-    zk.wait_until(lambda: len(zk.living) == size, "all are launched")
-    return zk
-
-
-def production(region: Region, size: int) -> Group:
-    """Return a serving ensemble whose backup and five later znodes are in the locked bucket."""
-    vault.create_locked_bucket(region)
-    vault.put_vault_policy(region, [vault.node_role_arn(REGION)])
-    zk = applied(region, size, **TO_VAULT)
-    zk.wait_serving(size, LONG_TIMEOUT_SECONDS)
-    ensure_current_backup(zk, zk.living[0])
-    write(zk, "both", 5, VAULT_BUCKET)
-    return zk
-
-
-def typed(zk: Group | None, *argv: str, code: int = 0) -> str:
-    where = ("--region", zk.plan.aws_region) if zk else ()
-    done = laptop.run_zkboot_cli(*argv, *where, cluster=zk.plan.cluster if zk else "")
-    assert done.code == code, done
-    print(f"$ zkboot {' '.join(argv)}\n{done.err}{done.out}")
-    return done.out + done.err
-
-
-def write(zk: Group, name: str, count: int, bucket: str) -> None:
-    """Write znodes, and wait until this bucket has them."""
-    with ensemble.client(zk.leader().address, **zk.client_options) as session:
-        *_, last = (session.create(f"/{name}-{number}", b"x", include_data=True)[1].czxid for number in range(count))
-    zk.wait_until(
-        lambda: any(segment.last_zxid >= last for segment in list_stored_segments(zk, bucket)),
-        f"{bucket} has the writes",
-        LONG_TIMEOUT_SECONDS,
-    )
-
-
-def names(zk: Group) -> set[str]:
-    with ensemble.client(zk.leader().address, **zk.client_options) as session:
-        return set(session.get_children("/"))
-
-
-def seen(zk: Group) -> dict[str, int]:
-    found = names(zk)
-    return {kind: sum(name.startswith(f"{kind}-") for name in found) for kind in ("both", "new", "old")}
 
 
 def with_copies_as_its_bucket(region: Region, size: int, halted: str) -> Group:
@@ -150,40 +75,12 @@ def test_two_regions_that_share_a_bucket_never_mix_their_histories(region: Regio
     assert seen(new) == {"both": 5, "new": 20, "old": 0}
 
 
-@pytest.mark.slow
-def test_a_rehearsal_changes_nothing_for_production_or_for_the_real_day(region: Region) -> None:
-    """The stack of the rehearsal is scaled to zero, and leaves its record, its last report and its parameters behind."""
-    old = production(region, 1)
-    new, told = moved_to_the_other_region(region)
-    ids = read_cluster_record(old)["cluster_id"], read_cluster_record(new)["cluster_id"]
-    assert f"WARNING: this cluster is a rehearsal with the data of cluster {ids[0]}" in told
-    write(new, "new", 3, VAULT_BUCKET)
-    new.scale(0)
-    new.wait_until(
-        lambda: not new.living and not any(machine.on for machine in new.machines.values()), "it has gone", LONG_TIMEOUT_SECONDS
-    )
-    assert not warning(old) and f"backups/zk/{ids[0]}.moved.json" not in region.objects(bucket=VAULT_BUCKET)
-    write(old, "old", 2, VAULT_BUCKET)
-    old.living[0].power_cut()
-
-    new.scale(1)
-    wait_for_log_line(
-        new.wait_until(lambda: new.living, "it is launched", LONG_TIMEOUT_SECONDS)[0],
-        "halted: .* is a rehearsal",
-        region,
-        LONG_TIMEOUT_SECONDS,
-    )
-    asked = typed(new, "restore", "--from", IN_VAULT, *CONFIRM, code=1)
-    assert re.search(rf"`--of {ids[0]}` \(.* in {REGION}; .* or `--of {ids[1]}` \(a rehearsal", asked)
-    assert "WARNING" not in typed(new, "restore", "--from", IN_VAULT, "--of", ids[0], *CONFIRM)
-    assert seen(new) == {"both": 5, "new": 0, "old": 2}
-    assert [key for key in region.objects(bucket=VAULT_BUCKET) if "moved" in key] == [f"backups/zk/{ids[0]}.moved.json"]
-
-
 def moved_to_the_other_region(region: Region, *flags: str) -> tuple[Group, str]:
     vault.put_vault_policy(region, [vault.node_role_arn(REGION), vault.node_role_arn(VAULT_REGION)], [ADMIN.arn])
     new = applied(region, 1, VAULT_REGION, **TO_VAULT)
-    wait_for_log_line(new.living[0], f"{NO_RECORD}, but there is .* add `--from {IN_VAULT}`", region, LONG_TIMEOUT_SECONDS)
+    wait_for_log_line(
+        new.living[0], f"{NO_RECORD}, but there is .* `zkboot restore --from {IN_VAULT} --of ", region, LONG_TIMEOUT_SECONDS
+    )
     return new, typed(new, "restore", "--from", IN_VAULT, *flags, *CONFIRM)
 
 

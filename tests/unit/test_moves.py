@@ -1,7 +1,6 @@
 """What a move to another region leaves in the buckets: last reports, and the mark for the old ensemble."""
 
 import re
-import struct
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from types import SimpleNamespace
@@ -9,70 +8,48 @@ from typing import Any
 
 import pytest
 
-from tests.lab.stream import BACKUPS_PREFIX, STREAMS_PREFIX, MemoryBucket, make_node_backups, make_repository
-from tests.unit.backups import make_manifest
-from tests.unit.streams import EMPTY_MANIFEST_FIELDS, START_TIME
+from tests.lab.stream import BACKUPS_PREFIX, STREAMS_PREFIX, MemoryBucket, make_repository
+from tests.unit.regions import (
+    END,
+    OWN,
+    Away,
+    Site,
+    choose_from,
+    deny,
+    last,
+    make_copy_bucket,
+    marked,
+    ran,
+    send,
+    switch_stream_off,
+    voters,
+)
+from tests.unit.streams import START_TIME
 from zkboot.actions import seeding
 from zkboot.actions.seeding import MAX_UNSEEN_GENERATIONS
 from zkboot.aws import backup_locations
 from zkboot.backup import moved_marker
-from zkboot.backup.backup_location import BackupLocation
 from zkboot.backup.manifest import (
-    DIFFERS_SUFFIX,
     MANIFEST_SUFFIX,
-    TARBALL_SUFFIX,
-    VERIFIED_SUFFIX,
     backup_name_at,
     serialize_manifest,
 )
 from zkboot.backup.moved_marker import MovedMarker, MoveReason
-from zkboot.backup.repository import IMPORT_MODE, BackupRepository
-from zkboot.backup.store import ReadOnlyStore
+from zkboot.backup.repository import IMPORT_MODE
 from zkboot.cli import cluster_move, parser
 from zkboot.errors import AccessDenied, UnknownFact
 from zkboot.host.clock import SystemClock
 from zkboot.model import (
     ClusterIdentity,
-    Configuration,
-    DiskData,
     GenerationOrigin,
     GenerationState,
     Report,
-    ReportedState,
-    Server,
 )
-from zkboot.operator.preconditions import CommandRefused
 from zkboot.restore import planning, plans
 from zkboot.restore.active_cluster import NoEvidence
-from zkboot.settings.keys import Aws, Backup, Node, Settings
 from zkboot.stream import lineage_markers, segments, shutdown_reports
-from zkboot.stream.buckets import BackupBuckets
 from zkboot.zookeeper.data.session_reset import EPOCHS_PER_GENERATION
 from zkboot.zookeeper.file_formats import data_files, transactions
-
-OWN = ClusterIdentity("c", 2)
-END = 5 << 32
-
-
-def voters(version: int, *ids: int) -> Configuration:
-    return Configuration(version, tuple(Server(number, f"10.0.0.{number}") for number in ids))
-
-
-def last(number: int, zxid: int, committed: Configuration, pending: Configuration | None = None) -> Report:
-    data = DiskData(5, 5, END + zxid, committed, pending)
-    return Report(
-        f"i-{number}",
-        f"10.0.0.{number}",
-        ReportedState.STOPPED,
-        OWN,
-        number,
-        1,
-        data,
-        (),
-        ids=data.server_ids,
-        is_shutdown_report=True,
-    )
-
 
 THREE = voters(1, 1, 2, 3)
 
@@ -114,73 +91,9 @@ def test_a_later_generation_ends_the_proof(key: str) -> None:
     assert shutdown_reports.find_lossless_end_zxids(make_repository(bucket), OWN) == []
 
 
-class Away:
-    def _refuse(self, *_: object) -> None:
-        raise UnknownFact("timeout")
-
-    get = list = put = _refuse
-
-
-class Site:
-    """A stack whose cluster is `own`, and which has these copies."""
-
-    def __init__(self, own: str, copies: Any, folder: Path) -> None:
-        node = Node(state_dir=f"{folder}/{own}", data_dir=f"{folder}/data", data_log_dir=f"{folder}/data")
-        self.own, self.first = own, MemoryBucket()
-        self.settings = Settings(
-            "test", Aws("b"), node=node, backup=Backup(prefix=BACKUPS_PREFIX, bucket="b", copy_bucket="copies")
-        )
-        self.backups = make_node_backups(self.first, self.settings, copies)
-        self.buckets = BackupBuckets.from_settings(self.settings, self.first, copies)
-        store = SimpleNamespace(get=lambda key: None, get_secret=lambda name: None)
-        self.world: Any = SimpleNamespace(store=store, backups=self.backups)
-        self.record: Any = SimpleNamespace(cluster_id=own, generation=3, source="", origin=None, created=())
-
-    @property
-    def warning(self) -> str:
-        return self.backups.describe_move(self.own)
-
-    def restores(self, name: str, began: float) -> None:
-        """Its seed has restored that backup from the copies."""
-        self.record.source, self.record.origin = f"s3://copies/{BACKUPS_PREFIX}{name}", GenerationOrigin(began, 0x10, parent=0)
-
-    def restored(self, name: str, began: float, after: float = 3600.0) -> None:
-        """The same, and a majority has served since."""
-        self.restores(name, began)
-        self.backups.write_move_marker(self.record, began + after, print)
-        self.record.created = (3,)
-
-
 @pytest.fixture
 def copies(monkeypatch: pytest.MonkeyPatch) -> MemoryBucket:
-    bucket = MemoryBucket()
-    monkeypatch.setattr(
-        backup_locations, "open_read_only_repository", lambda settings, place: BackupRepository(ReadOnlyStore(bucket), place)
-    )
-    return bucket
-
-
-def ran(bucket: MemoryBucket, identity: ClusterIdentity, until: float, epoch: int = 5) -> str:
-    """That cluster has made a backup and sent a segment. Returns the backup's name."""
-    name, zxid = backup_name_at(until), (epoch << 32) + 7
-    whose = {"cluster": "test", "cluster_id": identity.cluster_id, "generation": identity.generation, "epoch": epoch}
-    bucket.put(
-        f"{BACKUPS_PREFIX}{name}{MANIFEST_SUFFIX}",
-        serialize_manifest(make_manifest({**EMPTY_MANIFEST_FIELDS, "last": zxid})._replace(name=name, **whose)),
-    )
-    for key in (f"{BACKUPS_PREFIX}{name}{TARBALL_SUFFIX}", f"{BACKUPS_PREFIX}{name}{VERIFIED_SUFFIX}"):
-        bucket.put(key, b"")
-    bucket.put(key := segments.build_segment_key(STREAMS_PREFIX, identity, zxid, zxid, 1), segments.encode_segment(()))
-    bucket.written[key] = until
-    return name
-
-
-def marked(bucket: MemoryBucket) -> set[str]:
-    return {
-        key.removeprefix(BACKUPS_PREFIX).removesuffix(moved_marker.MOVED_SUFFIX)
-        for key in bucket.objects
-        if key.endswith(moved_marker.MOVED_SUFFIX)
-    }
+    return make_copy_bucket(monkeypatch)
 
 
 def test_rehearsals_a_move_a_move_back_and_another_rehearsal(copies: MemoryBucket, tmp_path: Path) -> None:
@@ -220,10 +133,6 @@ def test_a_rehearsal_leaves_the_mark_of_its_source_alone(copies: MemoryBucket, t
     assert marked(copies) == {"c", "new"} and moved_marker.read_marker(make_repository(copies), "c") == MovedMarker("third", 0x10)
 
 
-def switch_stream_off(bucket: MemoryBucket, keep_until: float = 0.0) -> None:
-    bucket.delete_all([key for key, written in bucket.written.items() if key.startswith(STREAMS_PREFIX) and written > keep_until])
-
-
 @pytest.mark.parametrize("case", ["stream off", "stream switched off", "backup since the restore", "listing denied"])
 def test_a_source_that_may_run_is_not_marked(copies: MemoryBucket, tmp_path: Path, case: str) -> None:
     there = Site("new", copies, tmp_path)
@@ -239,10 +148,6 @@ def test_a_source_that_may_run_is_not_marked(copies: MemoryBucket, tmp_path: Pat
     with pytest.raises(UnknownFact):
         there.restored(name, START_TIME + (90_000 if case == "stream switched off" else 100))
     assert marked(copies) == marked(there.first) == set()
-
-
-def deny() -> Any:
-    raise AccessDenied("s3:ListBucket: AccessDenied")
 
 
 def test_the_last_backup_of_a_shutdown_is_no_sign_of_life(copies: MemoryBucket, tmp_path: Path) -> None:
@@ -363,7 +268,7 @@ def test_the_word_needs_another_cluster_and_every_bucket(
 @pytest.mark.parametrize(
     ("flags", "stream", "marks", "says"),
     [
-        ((), True, {"c"}, ""),
+        ((), True, {"c"}, "cluster c is marked as moved, because its stream has stopped"),
         ((), False, set(), "it is unknown whether cluster c still runs .* `zkboot restore --clients-stay-here --of c`"),
         (("--clients-stay-here",), False, {"c"}, "the clients stay here"),
         (("--planned-move",), False, {"c"}, "the clients stay here"),
@@ -433,14 +338,6 @@ def test_a_restore_without_the_copy_leaps_over_what_it_may_show(copies: MemoryBu
     )
 
 
-def send(bucket: MemoryBucket, zxid: int, kind: int) -> None:
-    """Add one transaction of that kind to the stream."""
-    record = data_files.encode_record(
-        transactions.TXN_HEADER_STRUCT.pack(1, 1, zxid, START_TIME * 1000, kind) + struct.pack(">i", 0)
-    )
-    bucket.put(segments.build_segment_key(STREAMS_PREFIX, OWN, zxid - 1, zxid, 1), segments.encode_segment([record]))
-
-
 def test_the_copy_is_ahead_only_by_writes_and_a_node_remembers_that(copies: MemoryBucket, tmp_path: Path) -> None:
     backups, cut_off = Site("c", copies, tmp_path).backups, Site("c", Away(), tmp_path).backups
     ran(copies, OWN, START_TIME)
@@ -474,41 +371,6 @@ def test_a_typed_restore_says_that_it_passes_over_the_copy(copies: MemoryBucket,
         f"The copy has later writes, up to {END + 8:#x}" in chosen.success_message
         and "zkboot restore" not in chosen.success_message
     )
-
-
-def choose_from(copies: MemoryBucket, site: Site, planned: bool = False, as_of: int | None = None) -> plans.RestorePlan:
-    there = BackupRepository(ReadOnlyStore(copies), BackupLocation("copies", BACKUPS_PREFIX, as_of))
-    return planning.plan_restore(
-        site.world,
-        there,
-        site.settings,
-        plans.RestoreRequest(None, None, True, source_cluster_id="c", planned_move=planned),
-        print,
-    )
-
-
-def test_last_reports_in_a_copy_prove_nothing_without_the_operators_word(copies: MemoryBucket, tmp_path: Path) -> None:
-    site = Site("new", copies, tmp_path)
-    ran(copies, OWN, START_TIME)
-    with pytest.raises(CommandRefused, match="has no proof that cluster c has stopped"):
-        choose_from(copies, site, planned=True)
-    shutdown_reports.write_shutdown_report(make_repository(copies), last(1, 7, voters(1, 1)))
-    planned, unplanned = choose_from(copies, site, planned=True), choose_from(copies, site)
-    assert planned.lossless and "; nothing was lost" in planned.success_message
-    assert not unplanned.lossless and "add --planned-move" in unplanned.effect_description
-
-
-def test_last_reports_prove_nothing_as_of_an_earlier_time_or_for_a_backup_that_differed(
-    copies: MemoryBucket, tmp_path: Path
-) -> None:
-    site, name = Site("new", copies, tmp_path), ran(copies, OWN, START_TIME)
-    shutdown_reports.write_shutdown_report(make_repository(copies), last(1, 7, voters(1, 1)))
-    assert choose_from(copies, site, planned=True).lossless
-    with pytest.raises(CommandRefused, match="has no proof"):
-        choose_from(copies, site, planned=True, as_of=START_TIME + 60)
-    copies.put(f"{BACKUPS_PREFIX}{name}{DIFFERS_SUFFIX}", b"{}")
-    with pytest.raises(CommandRefused, match="has no proof"):
-        choose_from(copies, site, planned=True)
 
 
 def test_a_verified_archive_that_cannot_be_read_now_is_refused_before_a_server_stops(

@@ -135,7 +135,9 @@ def test_a_repeated_restore_goes_to_the_transaction_that_the_interrupted_one_cho
     assert site.choose().last_zxid == last
 
 
-def test_a_confirmed_planned_move_goes_to_the_end_that_the_last_reports_prove(site: Site) -> None:
+def test_a_confirmed_planned_move_goes_to_the_end_that_the_last_reports_prove(
+    site: Site, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """The operator confirmed that end on another machine, and only a member's last log has it."""
     end, alone = LAST + 1, Configuration(1, (Server(1, "10.0.0.1"),))
     site.stream(LAST, jute.set_data("/a", b"last"), ending=segments.LOG_TAIL_SUFFIX)
@@ -144,6 +146,7 @@ def test_a_confirmed_planned_move_goes_to_the_end_that_the_last_reports_prove(si
         site.repository,
         Report("i-1", "10.0.0.1", ReportedState.STOPPED, IDENTITY, 1, 1, data, (), ids=data.server_ids, is_shutdown_report=True),
     )
+    monkeypatch.setattr("zkboot.restore.planned_move.check_last_stop", lambda *_: "")
     chosen = site.choose(confirmed_end=RestorePoint(zxid=end + 1), planned_move=True)
     assert (chosen.last_zxid, chosen.lossless) == (end, True)
 

@@ -96,7 +96,8 @@ def restore(options: Namespace) -> int:
     With --path, no server stops. The command shows how the znode and everything below it have changed since the restore point,
     asks you to confirm, and writes the differences into the ensemble. If a client changes one of these znodes meanwhile, the
     command stops. Up to 1 MB is written in one transaction. A larger subtree is written in parts, and the parts that are already
-    written stay if the command stops.
+    written stay if the command stops. A second run continues the first. The exit code is 1 if a restored znode is a container
+    now, or has another TTL, so that the server will delete it.
     """
     from zkboot.cli import cluster_move, recovery_prompt
     from zkboot.loop.cycle import run_cycle
@@ -207,7 +208,10 @@ def _restore_subtree(options: Namespace, settings: Settings) -> int:
             live_ensemble, past_tree, path, options.delete_newer, options.reuse_numbers
         )
     print_text_or_json(options, comparison, subtree_restore.format_comparison, subtree_restore.format_comparison_json)
-    if comparison.plan.is_empty or options.dry_run:
+    if options.dry_run:
+        return EXIT_DONE
+    if comparison.plan.is_empty:
+        subtree_restore.require_lasting(comparison)
         return EXIT_DONE
     paths = [
         [operation.path for operation in operations]
@@ -221,5 +225,6 @@ def _restore_subtree(options: Namespace, settings: Settings) -> int:
     effect = "writes this into the ensemble, which keeps serving"
     confirm_with_cluster_name(options, settings, effect, f"{comparison.past.last_zxid} {paths}", comparison.past.last_zxid)
     subtree_restore.apply_subtree_plan(live_ensemble, comparison.plan, make_logger(options))
-    make_logger(options)(f"{path} is back {subtree_restore.describe_restore_point(comparison.past)}")
+    subtree_restore.require_lasting(comparison)
+    make_logger(options)(subtree_restore.describe_result(comparison))
     return EXIT_DONE

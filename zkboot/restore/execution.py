@@ -9,10 +9,8 @@ from collections.abc import Callable
 from zkboot.errors import EXIT_DONE, EXIT_FAILED
 from zkboot.loop.cycle import CycleLogger, CycleResult
 from zkboot.loop.cycle_commands import bootstrap_node
-from zkboot.loop.fact_gathering import observe_cluster
-from zkboot.loop.node_state import NodeState
 from zkboot.operator import forced_recovery
-from zkboot.operator.preconditions import require_record
+from zkboot.operator.preconditions import CommandRefused
 from zkboot.record import store as records
 from zkboot.restore import first_record
 from zkboot.restore.plans import RestorePlan
@@ -41,7 +39,10 @@ def execute_restore_plan(
 
     if plan.cluster_has_record:
         if prepare:
-            prepare(require_record(observe_cluster(world, settings, NodeState(world))).cluster_id)
+            stored = records.read_record(world.store, settings.cluster)
+            if stored is None:
+                raise CommandRefused("nothing was done, because the cluster record has just gone", "run the command again")
+            prepare(stored[0].cluster_id)
         exit_code = forced_recovery.start_new_generation(world, settings, log_and_remember, "restore", replace_live, plan.source)
     else:
         first_record.create_record_for_restore(world, settings, plan.source, plan.lossless, prepare)

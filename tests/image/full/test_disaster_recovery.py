@@ -1,4 +1,4 @@
-"""docs/disaster-recovery.md from top to bottom: on booted instances, with Terraform, from the operator's machine.
+"""The pages on disaster recovery and moves: on booted instances, with Terraform, from the operator's machine.
 
 With KEEP=1 and `pytest -s -n 0`, a failed step keeps the lab. Correct this file, and press Enter to play that step again.
 The lab has instances in one account only: the clean account is another region, with other roles.
@@ -151,7 +151,7 @@ def copied(walk: Walk, zk: Group, bucket: str = COPIES) -> None:
 
 def halted(walk: Walk, name: str, place: str = PLACE) -> None:
     (machine,) = walk.region.wait_until(lambda: walk.zk(name).living, "an instance is launched", PATIENCE)
-    print(wait_for_log_line(machine, f"{NO_RECORD}, but there is .* add `--from {place}`", walk.region, PATIENCE))
+    print(wait_for_log_line(machine, f"{NO_RECORD}, but there is .* `zkboot restore --from {place}", walk.region, PATIENCE))
 
 
 def timer_fires(zk: Group) -> None:
@@ -226,7 +226,7 @@ def the_region_is_lost(walk: Walk) -> None:
 
 def restore_in_the_other_region(walk: Walk) -> None:
     walk.turn_to(THERE)
-    told = walk.type(f"zkboot restore --from {PLACE} --cluster orders --region {THERE} --confirm orders")
+    told = walk.type(f"zkboot restore --from {PLACE} --clients-stay-here --cluster orders --region {THERE} --confirm orders")
     new = walk.zk(THERE)
     new.wait_serving(1, PATIENCE)
     walk.ids[THERE] = read_cluster_record(new)["cluster_id"]
@@ -284,8 +284,7 @@ def a_planned_move(walk: Walk) -> None:
 def restore_after_the_move(walk: Walk) -> None:
     walk.turn_to(THIRD)
     restore = f"zkboot restore --from {PLACE} --cluster orders --region {THIRD} --confirm orders"
-    assert f"`--of {walk.ids[HOME]}`" in walk.type(restore, code=1), "two clusters have written to the copy by now"
-    assert "; nothing was lost" in walk.type(f"{restore} --of {walk.ids[HOME]} --planned-move")
+    assert "; nothing was lost" in walk.type(f"{restore} --planned-move"), "the other cluster in the copy is marked"
     new = walk.zk(THIRD)
     new.wait_serving(1, PATIENCE)
     walk.ids[THIRD] = read_cluster_record(new)["cluster_id"]
@@ -318,7 +317,7 @@ def replace_its_data(walk: Walk) -> None:
     assert walk.began is not None
     walk.turn_to(CLEAN)
     then = f"--from {PLACE} --as-of {format_time(walk.began.second)} --of {walk.ids[THIRD]}"
-    walk.type(f"zkboot restore {then} --replace-live --cluster orders --confirm orders", aws_region=CLEAN)
+    walk.type(f"zkboot restore {then} --replace-live --clients-stay-here --cluster orders --confirm orders", aws_region=CLEAN)
     lost = walk.began.lost_seconds(walk.zk(CLEAN))
     print(f"the writes of {lost:.2f} s before the break-in are lost, with a load of {os.getloadavg()[0]:.1f}")
     assert 0 < lost <= break_in.MAX_LOSS_SECONDS and names(walk.zk(CLEAN)) == {"app", "after-the-backup", "only-new"}

@@ -3,6 +3,11 @@ mock_provider "aws" {
 }
 
 override_data {
+  target = module.orders.module.zookeeper.data.aws_subnets.given
+  values = { ids = ["subnet-0dd", "subnet-0ee", "subnet-0ff"] }
+}
+
+override_data {
   target = module.orders.module.zookeeper.data.aws_route53_zone.names[0]
   values = { name = "orders.internal" }
 }

@@ -1,0 +1,157 @@
+"""`zkboot restore` from another cluster of the same name: what it asks, what it refuses, and which cluster it marks."""
+
+import io
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from tests.lab.stream import BACKUPS_PREFIX, make_repository
+from tests.unit.regions import OWN, Away, Site, make_copy_bucket, marked, ran, switch_stream_off
+from tests.unit.streams import START_TIME
+from zkboot.backup import moved_marker
+from zkboot.backup.moved_marker import MovedMarker, MoveReason
+from zkboot.cli import backup_selection, cluster_move, parser, recovery_prompt, restore_command
+from zkboot.errors import EndedBySignal, UsageError
+from zkboot.host.clock import SystemClock
+from zkboot.model import ClusterIdentity
+from zkboot.operator import forced_recovery
+from zkboot.restore import active_cluster
+
+COPIES = f"s3://copies/{BACKUPS_PREFIX}"
+CONFIRM = ("--confirm", "test")
+
+
+class Stack(Site):
+    """A stack in the other region, on which the command runs. The stream of production, the cluster `c`, is long silent."""
+
+    def __init__(self, folder: Path, patch: pytest.MonkeyPatch) -> None:
+        self.copies, self.patch = make_copy_bucket(patch), patch
+        super().__init__("new", self.copies, folder)
+        self.backup = ran(self.copies, OWN, START_TIME)
+        self.restore_count = 0
+        self.is_interrupted = False
+        self.record.intent = self.record.state = None
+        self.world.clock = SystemClock()
+        self.world.metadata = SimpleNamespace(get_instance_identity=lambda: SimpleNamespace(instance_id=""))
+        for module in (restore_command, cluster_move):
+            patch.setattr(module, "build_world", lambda settings: self.world)
+            patch.setattr(module, "open_backup_buckets", lambda settings: self.buckets)
+        for module in (restore_command, backup_selection):
+            patch.setattr(module, "load_command_settings", lambda options: self.settings)
+        for module in (recovery_prompt, cluster_move):
+            patch.setattr(module, "plan_cycle", lambda *_: SimpleNamespace(observation=None))
+        patch.setattr("zkboot.record.store.read_record", lambda *_: (self.record, ""))
+        patch.setattr(restore_command, "start_generation_and_back_up", lambda _, run, done: run(self.world, self.settings, print))
+        patch.setattr(forced_recovery, "start_new_generation", self.complete_generation)
+
+    def complete_generation(self, *_: Any) -> int:
+        """Do what the members do, which know only the buckets, and not the command line."""
+        self.restore_count += 1
+        self.restored(self.backup, START_TIME + 600)
+        if self.is_interrupted:
+            raise EndedBySignal(2)
+        return 0
+
+    def type(self, *flags: str, answers: str = "") -> int:
+        terminal = io.StringIO(answers)
+        self.patch.setattr(terminal, "isatty", lambda: bool(answers))
+        self.patch.setattr("sys.stdin", terminal)
+        return parser.run_command_line(["restore", "--from", COPIES, *flags])
+
+    def back_up(self) -> None:
+        ran(self.copies, ClusterIdentity("new", 3), START_TIME + 900)
+
+
+@pytest.fixture
+def stack(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Stack:
+    return Stack(tmp_path, monkeypatch)
+
+
+@pytest.mark.parametrize("case", ["silent", "stream off", "interrupted"])
+def test_a_rehearsal_never_marks_production(stack: Stack, case: str, capsys: pytest.CaptureFixture[str]) -> None:
+    if case == "stream off":
+        switch_stream_off(stack.copies)
+    stack.is_interrupted = case == "interrupted"
+    assert stack.type("--rehearsal", *CONFIRM) == (130 if stack.is_interrupted else 0)
+    assert marked(stack.copies) == marked(stack.first) == {"new"}
+    assert "--clients-stay-here" not in "".join(capsys.readouterr()) + stack.warning
+
+
+@pytest.mark.parametrize("flags", [("--clients-stay-here",), ()])
+def test_the_real_day_after_a_rehearsal_needs_no_cluster_id(
+    stack: Stack, flags: tuple[str, ...], capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert stack.type("--rehearsal", *CONFIRM) == 0
+    stack.back_up()
+    assert stack.backups.suggest_restore_without_record().startswith(f"`zkboot restore --from {COPIES} --of c`")
+    assert stack.type(*flags, *CONFIRM) == 0 and "cluster c is marked as moved" in capsys.readouterr().out
+    assert marked(stack.copies) == marked(stack.first) == {"c"}
+
+
+def test_an_inferred_marker_chooses_no_cluster(stack: Stack) -> None:
+    stack.back_up()
+    moved_marker.write_marker(make_repository(stack.copies), "new", MovedMarker("c", 1, MoveReason.REHEARSAL))
+    assert stack.type("--clients-stay-here", *CONFIRM) == 1 and not stack.restore_count
+    assert all(f"`--of {cluster_id}`" in stack.backups.suggest_restore_without_record() for cluster_id in ("c", "new"))
+
+
+@pytest.mark.parametrize(
+    ("answers", "marks"),
+    [
+        ("rehearsal\ntest\n", {"new"}),
+        ("--clients-stay-here\ntest\n", {"c"}),
+        ("test\ntest\n", set()),
+        ("\ntest\n", set()),
+        ("rehearsal\nno\n", set()),
+        ("", set()),
+    ],
+)
+def test_a_terminal_is_asked_and_has_no_default(stack: Stack, answers: str, marks: set[str]) -> None:
+    assert (stack.type(answers=answers), stack.restore_count) == ((0, 1) if marks else (2, 0))
+    assert marked(stack.copies) == marks
+
+
+def test_the_confirmation_of_an_older_cli_is_no_answer(stack: Stack) -> None:
+    options = parser.parse_command_line(["restore", "--from", COPIES])
+    options.operator = SimpleNamespace(agreed=True)
+    with pytest.raises(UsageError, match="add --rehearsal"):
+        restore_command.restore(options)
+
+
+@pytest.mark.parametrize("flags", ["--clients-stay-here", "--planned-move", "--abort", "--to a", "--set backup.bucket=other"])
+def test_a_rehearsal_refuses_what_contradicts_it(stack: Stack, flags: str) -> None:
+    assert stack.type("--rehearsal", *flags.split(), *CONFIRM) == 2 and not marked(stack.copies)
+
+
+@pytest.mark.parametrize("case", ["its own data", "shares the copy bucket", "has succeeded the source"])
+def test_a_rehearsal_in_productions_region_does_nothing(stack: Stack, case: str, capsys: pytest.CaptureFixture[str]) -> None:
+    if case == "its own data":
+        stack.record.cluster_id = "c"
+    elif case == "shares the copy bucket":
+        stack.back_up()
+    else:
+        moved_marker.write_marker(stack.buckets.primary, "c", MovedMarker("new", 1))
+    assert stack.type("--rehearsal", "--of", "c", "--replace-live", *CONFIRM) == 1
+    refusal = "needs the data of another cluster" if case == "its own data" else "counts as active"
+    assert refusal in capsys.readouterr().err and not stack.restore_count and not marked(stack.copies)
+
+
+def test_a_rehearsal_is_refused_if_the_cluster_became_active_during_the_question(stack: Stack) -> None:
+    stack.patch.setattr(
+        restore_command,
+        "confirm_with_cluster_name",
+        lambda *_: active_cluster.mark_competitors_moved(stack.buckets, "new", {"c": 1}),
+    )
+    assert stack.type("--rehearsal") == 1 and not stack.restore_count and marked(stack.copies) == {"c"}
+
+
+def test_no_rehearsal_begins_without_its_marker(stack: Stack) -> None:
+    stack.patch.setattr(stack.copies, "put", Away().put)
+    assert stack.type("--rehearsal", *CONFIRM) != 0 and not stack.restore_count
+
+
+def test_a_move_back_without_the_check_says_so(stack: Stack, capsys: pytest.CaptureFixture[str]) -> None:
+    moved_marker.write_marker(make_repository(stack.copies), "new", MovedMarker("c", 1))
+    assert stack.type("--clients-stay-here", "--dry-run") == 0 and "Without --planned-move" in capsys.readouterr().out
