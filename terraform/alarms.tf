@@ -19,7 +19,7 @@ locals {
         comparison = "LessThanThreshold"
         threshold  = 1
         minutes    = 3
-        meaning    = "The ensemble has no leader, so clients can neither read nor write. `zkboot status --cluster ${var.cluster}` and `zkboot plan --cluster ${var.cluster}` say why."
+        meaning    = "The ensemble has no leader, so clients can neither read nor write. `zkboot status --cluster ${var.cluster}` and `zkboot plan --cluster ${var.cluster}` say why. See docs/alarms.md#no-quorum"
       }
       disk-filling = {
         metric     = "DiskUsed"
@@ -27,7 +27,7 @@ locals {
         comparison = "GreaterThanThreshold"
         threshold  = module.objects.alarms.disk_percent
         minutes    = 5
-        meaning    = "A member's disk is more than ${module.objects.alarms.disk_percent} % full. A full disk stops the server. Set a larger data_volume, or log_volume."
+        meaning    = "A member's disk is more than ${module.objects.alarms.disk_percent} % full. A full disk stops the server. Set a larger data_volume, or log_volume. See docs/alarms.md#disk-filling"
       }
       halted = {
         metric     = "Halted"
@@ -35,7 +35,7 @@ locals {
         comparison = "GreaterThanThreshold"
         threshold  = 0
         minutes    = 2
-        meaning    = "zkboot has halted on a member, because an operator must decide. `zkboot status --cluster ${var.cluster}` shows the commands to choose from."
+        meaning    = "zkboot has halted on a member, because an operator must decide. `zkboot status --cluster ${var.cluster}` shows the commands to choose from. See docs/alarms.md#halted"
       }
       # Members of an older image do not send the following metrics.
       new-generation = {
@@ -45,7 +45,7 @@ locals {
         threshold  = 0
         minutes    = 2
         missing    = "notBreaching"
-        meaning    = "The ensemble was reseeded or restored, and acknowledged writes may be lost. `zkboot status --cluster ${var.cluster}` says what may be missing. Your applications may need the steps in docs/after-lost-writes.md."
+        meaning    = "The ensemble was reseeded or restored, and acknowledged writes may be lost. `zkboot status --cluster ${var.cluster}` says what may be missing. Your applications may need a repair. See docs/alarms.md#new-generation"
       }
       impaired = {
         metric     = "Impaired"
@@ -54,7 +54,16 @@ locals {
         threshold  = 0
         minutes    = 2
         missing    = "notBreaching"
-        meaning    = "A member's server is stuck, was just restarted for that, or its tree differs from the others. `zkboot status --cluster ${var.cluster}` names the member."
+        meaning    = "A member's server is stuck, was just restarted for that, or its tree differs from the others. `zkboot status --cluster ${var.cluster}` names the member. See docs/alarms.md#impaired"
+      }
+      lost-acls = {
+        metric     = "LostAcls"
+        statistic  = "Maximum"
+        comparison = "GreaterThanThreshold"
+        threshold  = 0
+        minutes    = 1
+        missing    = "notBreaching"
+        meaning    = "A member's server has lost the ACLs of some znodes, so clients cannot use them there. `zkboot status --cluster ${var.cluster}` names the member. See docs/alarms.md#lost-acls"
       }
       drill-failed = {
         metric     = "DrillFailed"
@@ -63,7 +72,7 @@ locals {
         threshold  = 0
         minutes    = 5
         missing    = "notBreaching"
-        meaning    = "The last test restore (drill) of a backup failed, or could not run. `zkboot logs --unit zkboot-drill --since 8d --cluster ${var.cluster}` says why."
+        meaning    = "The last test restore (drill) of a backup failed, or could not run. `zkboot logs --unit zkboot-drill --since 8d --cluster ${var.cluster}` says why. See docs/alarms.md#drill-failed"
       }
       moved = {
         metric     = "Moved"
@@ -72,7 +81,7 @@ locals {
         threshold  = 0
         minutes    = 2
         missing    = "notBreaching"
-        meaning    = "This cluster's data was restored in another region, and goes on there, or this cluster is a rehearsal. Keep clients away from this ensemble. `zkboot logs --unit zkboot-backup --cluster ${var.cluster}` says what to type."
+        meaning    = "This cluster's data was restored in another region, and goes on there, or this cluster is a rehearsal. Keep clients away from this ensemble. `zkboot logs --unit zkboot-backup --cluster ${var.cluster}` says what to type. See docs/alarms.md#moved"
       }
       heap-filling = {
         metric     = "HeapUsed"
@@ -81,7 +90,7 @@ locals {
         threshold  = 60
         minutes    = 5
         missing    = "notBreaching"
-        meaning    = "The znodes need more than 60 % of the heap. A full heap stops all servers together. `zkboot top --cluster ${var.cluster}` shows what grows. Delete znodes, or choose an instance_type with more memory."
+        meaning    = "The znodes need more than 60 % of the heap. A full heap stops all servers together. `zkboot top --cluster ${var.cluster}` shows what grows. Delete znodes, or choose an instance_type with more memory. See docs/alarms.md#heap-filling"
       }
       image-overdue = {
         metric     = "ImageDays"
@@ -90,7 +99,7 @@ locals {
         threshold  = module.objects.alarms.image_days
         minutes    = 15
         missing    = "notBreaching"
-        meaning    = "A member runs an image that is older than ${module.objects.alarms.image_days} days, so it lacks security updates. Build a new image with `make ami`, and apply it."
+        meaning    = "A member runs an image that is older than ${module.objects.alarms.image_days} days, so it lacks security updates. Build a new image with `make ami`, and apply it. See docs/alarms.md#image-overdue"
       }
       slow-failover = {
         metric     = "SlowFailover"
@@ -99,7 +108,7 @@ locals {
         threshold  = 0
         minutes    = 15
         missing    = "notBreaching"
-        meaning    = "A member cannot set timing.silence_limit, so writes pause for 10 s or more if the leader's host dies. `zkboot status --cluster ${var.cluster}` names the member."
+        meaning    = "A member cannot set timing.silence_limit, so writes pause for 10 s or more if the leader's host dies. `zkboot status --cluster ${var.cluster}` names the member. See docs/alarms.md#slow-failover"
       }
       auth-problem = {
         metric     = "AuthProblem"
@@ -108,7 +117,7 @@ locals {
         threshold  = 0
         minutes    = 15
         missing    = "notBreaching"
-        meaning    = "A member cannot use one of its secrets, still accepts former SASL users, or can accept no SASL login. Access that you took away may still work, and a new instance may not be able to join. `zkboot status --cluster ${var.cluster}` says why."
+        meaning    = "A member cannot use one of its secrets, still accepts former SASL users, or can accept no SASL login. Access that you took away may still work, and a new instance may not be able to join. `zkboot status --cluster ${var.cluster}` says why. See docs/alarms.md#auth-problem"
       }
       zone-majority = {
         metric     = "ZoneMajority"
@@ -117,7 +126,7 @@ locals {
         threshold  = 0
         minutes    = 60
         missing    = "notBreaching"
-        meaning    = "The ensemble loses its quorum if one zone fails, although the subnets allow better. `zkboot status --cluster ${var.cluster}` shows the zones, and with --wait why Auto Scaling does not spread the members."
+        meaning    = "The ensemble loses its quorum if one zone fails, although the subnets allow better. `zkboot status --cluster ${var.cluster}` shows the zones, and with --wait why Auto Scaling does not spread the members. See docs/alarms.md#zone-majority"
       }
     },
     module.objects.dns == null ? {} : {
@@ -128,7 +137,7 @@ locals {
         threshold  = 0
         minutes    = 10
         missing    = "notBreaching"
-        meaning    = "The leader cannot update the DNS records in Route 53, so clients may find no member, and members cannot leave. `zkboot status --cluster ${var.cluster}` says why."
+        meaning    = "The leader cannot update the DNS records in Route 53, so clients may find no member, and members cannot leave. `zkboot status --cluster ${var.cluster}` says why. See docs/alarms.md#dns-failed"
       }
     },
     # Only members that use TLS send this metric, so it may be missing. An ensemble may still speak plain text.
@@ -140,7 +149,7 @@ locals {
         threshold  = 10
         minutes    = 15
         missing    = "notBreaching"
-        meaning    = "A member's TLS certificate expires within 10 days, although zkboot renews it 15 days before, or the CAs must be renewed. The ensemble still serves, but a member that restarts after that cannot join. `zkboot logs --cluster ${var.cluster}` says why."
+        meaning    = "A member's TLS certificate expires within 10 days, although zkboot renews it 15 days before, or the CAs must be renewed. The ensemble still serves, but a member that restarts after that cannot join. `zkboot logs --cluster ${var.cluster}` says why. See docs/alarms.md#certificates-expiring"
       }
     },
     # Without backups there is no age to watch.
@@ -151,7 +160,7 @@ locals {
         comparison = "GreaterThanThreshold"
         threshold  = module.objects.alarms.backup_age
         minutes    = 15
-        meaning    = "The last verified backup${local.copies ? ", or its copy in the second bucket," : ""} is older than ${module.objects.alarms.backup_age} s. `zkboot backups --cluster ${var.cluster}` and `zkboot logs --unit zkboot-backup --cluster ${var.cluster}` say why."
+        meaning    = "The last verified backup${local.copies ? ", or its copy in the second bucket," : ""} is older than ${module.objects.alarms.backup_age} s. `zkboot backups --cluster ${var.cluster}` and `zkboot logs --unit zkboot-backup --cluster ${var.cluster}` say why. See docs/alarms.md#no-fresh-backup"
       }
     },
     # Members of an image without the stream do not tell its age.
@@ -163,7 +172,7 @@ locals {
         threshold  = 0
         minutes    = 5
         missing    = "notBreaching"
-        meaning    = "A voter has not sent its transactions to the bucket for 10 minutes, so the bucket may lack more than the last 4 seconds. `zkboot logs --unit zkboot-stream --cluster ${var.cluster}` says why."
+        meaning    = "A voter has not sent its transactions to the bucket for 10 minutes, so the bucket may lack more than the last 4 seconds. `zkboot logs --unit zkboot-stream --cluster ${var.cluster}` says why. See docs/alarms.md#stream-stalled"
       }
       stream-interrupted = {
         metric     = "StreamAge"
@@ -172,13 +181,13 @@ locals {
         threshold  = 300
         minutes    = 10
         missing    = "notBreaching"
-        meaning    = "No member has sent its transactions to the bucket for 15 minutes, so the RPO grows: if all disks were lost now, the writes since then would be gone. `zkboot logs --unit zkboot-stream --cluster ${var.cluster}` says why."
+        meaning    = "No member has sent its transactions to the bucket for 15 minutes, so the RPO grows: if all disks were lost now, the writes since then would be gone. `zkboot logs --unit zkboot-stream --cluster ${var.cluster}` says why. See docs/alarms.md#stream-interrupted"
       }
     },
   )
 
-  # So many periods must breach. A turn may come late, so one is not enough.
-  breaches = { for name, alarm in local.alarms : name => max(2, ceil(60 * alarm.minutes / local.period)) }
+  # So many periods must breach. A turn may come late, so one is enough only for an alarm of one minute.
+  breaches = { for name, alarm in local.alarms : name => max(min(2, alarm.minutes), ceil(60 * alarm.minutes / local.period)) }
 
   # So many periods in between may look good, if an alarm takes the worst value of all members. A member's turns are more than a period
   # apart, so some periods have only the good values of the others. That must not end the alarm.
@@ -229,7 +238,7 @@ resource "aws_cloudwatch_metric_alarm" "no_tolerance" {
   count = module.objects.alarms == null || local.max_voters < 3 ? 0 : 1
 
   alarm_name          = "${local.name}-no-tolerance"
-  alarm_description   = "If one more server is lost, the ensemble loses its quorum. `zkboot status --cluster ${var.cluster}` shows what is missing."
+  alarm_description   = "If one more server is lost, the ensemble loses its quorum. `zkboot status --cluster ${var.cluster}` shows what is missing. See docs/alarms.md#no-tolerance"
   comparison_operator = "LessThanThreshold"
   threshold           = 1
   evaluation_periods  = max(2, ceil(60 * 10 / local.period))
@@ -275,7 +284,7 @@ resource "aws_cloudwatch_metric_alarm" "boot_failed" {
   count = module.objects.alarms == null ? 0 : module.objects.observers == null ? 1 : 2 # the second one for the observers' group
 
   alarm_name          = join("", ["${local.name}-boot-failed", count.index == 0 ? "" : "-observers"])
-  alarm_description   = "An instance is not in service for longer than a boot may take. `zkboot status --wait --cluster ${var.cluster}` or `zkboot logs --cluster ${var.cluster}` says why. If the instance sends no logs, read /var/log/cloud-init-output.log on it. AWS terminates the instance, and deletes its data, at most ${local.longest_waits_told.launch} after its launch."
+  alarm_description   = "An instance is not in service for longer than a boot may take. `zkboot status --wait --cluster ${var.cluster}` or `zkboot logs --cluster ${var.cluster}` says why. If the instance sends no logs, read /var/log/cloud-init-output.log on it. AWS terminates the instance, and deletes its data, at most ${local.longest_waits_told.launch} after its launch. See docs/alarms.md#boot-failed"
   comparison_operator = "GreaterThanThreshold"
   threshold           = 0
   evaluation_periods  = ceil(local.bootstrap_timeout / 60)
@@ -316,7 +325,7 @@ resource "aws_cloudwatch_metric_alarm" "cannot_leave" {
   count = module.objects.alarms == null ? 0 : 1
 
   alarm_name          = "${local.name}-cannot-leave"
-  alarm_description   = "Auto Scaling is terminating an instance that the ensemble still needs, because no replacement serves yet. AWS ends the instance, and deletes its data, at most ${local.longest_waits_told.termination} after the termination began. Get a replacement into service before that. `zkboot status --wait --cluster ${var.cluster}` says why it does not serve, and `zkboot logs --cluster ${var.cluster}` how much time is left."
+  alarm_description   = "Auto Scaling is terminating an instance that the ensemble still needs, because no replacement serves yet. AWS ends the instance, and deletes its data, at most ${local.longest_waits_told.termination} after the termination began. Get a replacement into service before that. `zkboot status --wait --cluster ${var.cluster}` says why it does not serve, and `zkboot logs --cluster ${var.cluster}` how much time is left. See docs/alarms.md#cannot-leave"
   namespace           = "AWS/AutoScaling"
   metric_name         = "GroupTerminatingInstances"
   dimensions          = { AutoScalingGroupName = aws_autoscaling_group.this.name }
@@ -336,7 +345,7 @@ resource "aws_cloudwatch_metric_alarm" "volume_impaired" {
   count = module.objects.alarms == null ? 0 : 1
 
   alarm_name          = "${local.name}-volume-impaired"
-  alarm_description   = "An EBS volume of a member completes no I/O. `aws ec2 describe-instance-status` shows the instance. If all other members serve, terminate it. If several are impaired, wait: their volumes may come back with the data."
+  alarm_description   = "An EBS volume of a member completes no I/O. `aws ec2 describe-instance-status` shows the instance. If all other members serve, terminate it. If several are impaired, wait: their volumes may come back with the data. See docs/alarms.md#volume-impaired"
   namespace           = "AWS/EC2"
   metric_name         = "StatusCheckFailed_AttachedEBS"
   dimensions          = { AutoScalingGroupName = aws_autoscaling_group.this.name }

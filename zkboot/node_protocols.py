@@ -4,7 +4,7 @@ The tests' simulation implements the same protocols. Every method may raise `Unk
 unknown whether a change took effect.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Any, NamedTuple, Protocol
 
 from zkboot.model import (
@@ -239,14 +239,24 @@ NO_TLS = TlsApi()
 
 
 class JoinDiagnostics:
-    """The sources of evidence for why this node's server cannot join.
+    """The sources of evidence for why servers cannot join or elect each other. This base class finds no evidence."""
 
-    No decision depends on this evidence. This base class finds no evidence.
-    """
+    def find_closed_ports(
+        self, configuration: Configuration, server_ids: Collection[int], own_address: str
+    ) -> Mapping[int, tuple[int, ...]] | None:
+        """Return the ports of these members to which this node cannot connect, or None if nothing was probed.
+
+        A member that may be down is left out.
+        """
+        return None
 
     def try_connect(self, address: str, port: int) -> OSError | None:
         """Open a TCP connection and close it. Return the error, or None if the connection was accepted."""
         return None
+
+    def has_logged_missing_acl(self) -> bool:
+        """Whether the end of the server's log says that a znode refers to an ACL that the server lacks."""
+        return False
 
     def read_server_errors(self) -> list[str]:
         """Return the last few warnings and errors in the log of this node's server, or [] if the log cannot be read."""

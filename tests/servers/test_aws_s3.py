@@ -220,6 +220,7 @@ READING = ("s3:GetObject", "s3:ListBucket", "ssm:GetParameter")
 
 @pytest.mark.parametrize("action", CALLS)
 def test_access_denied_names_the_permission(bench: Bench, action: str) -> None:
+    bench.store.put(bench.key, b"exists", None)
     bench.node.fault(faults.deny, action)
     with pytest.raises(UnknownFact, match=rf"{action} on .*the instance role needs the permission {action}"):
         CALLS[action](bench)
@@ -285,8 +286,20 @@ def test_half_an_answer_is_unknown(bench: Bench, impatient: None, action: str, e
 )
 def test_a_host_that_is_not_there_is_unknown(bench: Bench, impatient: None, endpoint: str, cause: str) -> None:
     store = anew(bench.node, endpoint_url=endpoint)
-    with pytest.raises(UnknownFact, match=rf"s3:GetObject on s3://.*{endpoint}.*({cause}).*; check name resolution"):
+    with pytest.raises(UnknownFact, match=rf"s3:GetObject on s3://.*{endpoint}.*({cause}).*; check name resolution") as failure:
         store.get(bench.key)
+    assert "HTTPConnection" not in str(failure.value)
+
+
+def test_the_listing_decides_if_s3_answers_403_for_a_missing_object(bench: Bench) -> None:
+    bench.node.fault(faults.deny, "s3:GetObject")
+    assert bench.store.get(bench.key) is None
+
+
+def test_an_object_that_appears_after_the_403_is_read(bench: Bench) -> None:
+    bench.store.put(bench.key, b"new", None)
+    bench.node.fault(faults.deny, "s3:GetObject", times=1)
+    assert bench.store.get(bench.key).body == b"new"
 
 
 def test_without_permission_to_list_nothing_is_absent(bench: Bench) -> None:

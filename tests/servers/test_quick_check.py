@@ -256,6 +256,8 @@ def test_its_figures_are_one_line_to_the_journal_and_as_light(node: Node, tmp_pa
         "StreamStalled": 0,
         "SlowFailover": 0,
         "AuthProblem": 0,
+        "LostAcls": 0,
+        "Role": "participant",
         "Znodes": second["Znodes"],
         "ZxidLag": 0,
         "ConnectionsRefused": 0,

@@ -1,6 +1,7 @@
 """Prometheus's own tool evaluates docs/alerts.yml."""
 
 import json
+import re
 import shutil
 import subprocess
 from pathlib import Path
@@ -27,3 +28,11 @@ def test_no_quorum_fires_for_a_cluster_that_vanishes_while_another_serves(tmp_pa
     file.write_text(json.dumps({"rule_files": [str(ALERTS)], "tests": [case]}))
     done = subprocess.run(["promtool", "test", "rules", file], capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
+
+
+def test_each_alarm_names_its_section_of_the_manual():
+    stack = (ALERTS.parents[1] / "terraform/alarms.tf").read_text(encoding="utf-8")
+    names = re.findall(r'(?m)(?:^ {6}|alarm_name .*?name\}-)([a-z-]+)(?: = \{$|")', stack)
+    assert names and names == re.findall(r'See docs/alarms.md#(.*)"', stack)
+    alerts = ALERTS.read_text(encoding="utf-8")
+    assert re.findall("- alert: (.*)", alerts) == re.findall("runbook: docs/alarms.md#(.*)", alerts)

@@ -25,7 +25,7 @@ from zkboot.remote import cluster_health, health_reasons, rollout_wait
 from zkboot.remote.cluster_facts import ClusterFacts, GroupInstance, ScalingActivity
 from zkboot.settings.keys import Aws, Node, Settings
 from zkboot.zookeeper.data import node_state_file
-from zkboot.zookeeper.process.join_diagnostics import extract_last_errors
+from zkboot.zookeeper.protocol.join_diagnostics import extract_last_errors
 
 LEADS = {"Time": 990, "Quorum": 1, "Znodes": 5, "Decision": "healthy", "Voters": 1, "Tolerance": 0}
 WAITS = {"Time": 990, "Quorum": 1, "Decision": "wait", "Reason": "waiting: server 2 does not follow server 1 yet", "Code": ""}
@@ -54,8 +54,15 @@ CASES = {
     "blocked before the wait": (refreshing(BLOCKED | {"Time": 890}), "degraded", "i-2 cannot join: the cause", False),
     "a crash loop": (refreshing(CRASHES, age=50), "degraded", "i-2 cannot join: its server ends", True),
     "a crash loop that is over": (refreshing(CRASHES, WAITS), "healthy", "i-2: server 2 does not follow", False),
-    "silent for a while": (refreshing(age=100, console_summary="its console"), "healthy", "of it are known; its console", False),
-    "silent for too long": (refreshing(console_summary="its console"), "degraded", "of it are known; its console", False),
+    "just launched": (refreshing(age=10), "healthy", "i-2 is booting", False),
+    "a slow boot": (refreshing(age=100, console_summary="the cause is unknown"), "healthy", "i-2 is booting", False),
+    "a boot that speaks": (
+        refreshing(age=100, console_summary="its console ends with: a"),
+        "healthy",
+        "is booting: its con",
+        False,
+    ),
+    "silent for too long": (refreshing(console_summary="its console"), "degraded", "sends no metrics: its console", False),
 }
 
 
@@ -63,6 +70,7 @@ CASES = {
 def test_status_and_a_wait_have_the_instances_own_words(case: str) -> None:
     facts, health, words, ends = CASES[case]
     shown = remote_status_output.format_status_text(facts)
+    assert "the cause is unknown" not in shown
     assert shown.count(words) == 1 and shown.splitlines()[-1].startswith(f"{health}: ")
     assert any(cluster_health.find_rollout_blockers(facts, 900, 900)) == ends
     with pytest.raises(UnknownFact) as timeout:
@@ -120,10 +128,19 @@ def test_a_start_a_restart_and_a_long_copy_are_not_probed_or_blamed() -> None:
     assert causes(ports, *turns) == ["", "", ""] and ports.probed == []
 
 
-def test_open_ports_are_probed_once_and_a_restart_in_vain_has_an_unknown_cause() -> None:
+def test_with_open_ports_a_restart_in_vain_has_an_unknown_cause() -> None:
     ports = Ports(None)
     overdue, restarted = causes(ports, not_following(30), not_following(30, restarts=1))
-    assert overdue == "" and "the cause is unknown" in restarted and sorted(ports.probed) == [2888, 3888]
+    assert overdue == "" and "the cause is unknown" in restarted and set(ports.probed) == {2888, 3888}
+
+
+def test_a_node_that_reaches_only_the_leader_names_the_other_voter() -> None:
+    class OneVoterIsClosed(JoinDiagnostics):
+        def find_closed_ports(self, *_: object) -> dict[int, tuple[int, ...]]:
+            return {2: (2888, 3888), 3: ()}
+
+    (cause,) = causes(OneVoterIsClosed(), not_following(30, restarts=1, group=Unknown("")))
+    assert cause.startswith("this node cannot connect to i-2 at ports 2888, 3888: ")
 
 
 def test_the_last_messages_of_a_server_have_no_routine_no_times_and_no_secrets() -> None:

@@ -40,4 +40,6 @@ def test_each_quoted_sentence_is_said() -> None:
 def test_each_alarm_is_explained() -> None:
     alerts = set(re.findall(r"- alert: (.*)", (CHECKOUT / "docs/alerts.yml").read_text(encoding="utf-8")))
     assert read_alarm_names() - alerts == {"boot-failed", "cannot-leave", "volume-impaired"}, "only these use AWS's own metrics"
-    assert read_alarm_names() | alerts == set(re.findall(r"^\| `([a-z-]+)` \|", section("Alarms"), re.MULTILINE))
+    assert read_alarm_names() | alerts == set(
+        re.findall(r"^### `([a-z-]+)`", (CHECKOUT / "docs/alarms.md").read_text(encoding="utf-8"), re.MULTILINE)
+    )

@@ -88,14 +88,25 @@ def write_own_report(
     view: ClusterView,
     holds: ReportedState,
     is_shutdown_report: bool = False,
+    closed_ports: Mapping[str, tuple[int, ...]] | None = None,
 ) -> Report:
     """Write this node's report by compare-and-set. For `empty`, the promise is first written to the root disk."""
     if holds is ReportedState.STOPPED:
         world.disk.record_promise()
-    return records.write_report(
-        world.store,
-        settings.cluster,
-        build_own_report(observation, view, holds)._replace(tls=world.tls.current_stage(), is_shutdown_report=is_shutdown_report),
+    report = build_own_report(observation, view, holds)._replace(
+        tls=world.tls.current_stage(), is_shutdown_report=is_shutdown_report
+    )
+    if closed_ports is not None:
+        report = report._replace(closed_ports=closed_ports)
+    return records.write_report(world.store, settings.cluster, report)
+
+
+def may_report_data(observation: Observation, view: ClusterView) -> bool:
+    """Whether a member of a serving quorum may write the report `data`. That report must never replace a promise."""
+    return (
+        not isinstance(observation.reports, Unknown)
+        and observation.disk.state is DiskState.DATA
+        and not view.promised_to_stay_stopped
     )
 
 
@@ -109,12 +120,7 @@ def report_membership_if_changed(world: World, settings: Settings, observation: 
     """
     disk = observation.disk
     report = view.own_report
-    if (
-        isinstance(observation.reports, Unknown)
-        or disk.state is not DiskState.DATA
-        or disk.data is None
-        or view.promised_to_stay_stopped
-    ):
+    if disk.data is None or not may_report_data(observation, view):
         return
     current = disk.identity, disk.data.trimmed_for_report.committed, disk.archives, world.tls.current_stage(), True
     reported = None

@@ -8,7 +8,7 @@ from version 2 of the metadata service, unless the environment has other credent
 import os
 import threading
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext, suppress
 from email.utils import parsedate_to_datetime
 from functools import cache
 from typing import Any
@@ -210,15 +210,23 @@ def get_object_or_none(s3: Any, bucket: str, key: str) -> Any:
     For up to 15 minutes after a bucket's versioning is first enabled, S3 may answer 404 for existing objects ("Enabling
     versioning on buckets" in the S3 User Guide). So after a 404, the bucket's listing is checked too. Raises `UnknownFact` if the
     listing has the object.
+
+    S3 answers 403 instead of 404 unless a hidden check of s3:ListBucket passes, and AWS does not document the condition keys of
+    that check. So the listing also decides after a 403. If the listing is denied too, or has the object, the 403 is raised.
     """
-    for _ in range(2):  # the second attempt finds an object that was written between the 404 and the listing
+    # The second attempt finds an object that was written between the first attempt and the listing.
+    for is_last_attempt in (False, True):
         try:
             return s3.get_object(Bucket=bucket, Key=key)
         except ClientError as error:
-            if get_error_code(error) != "NoSuchKey":
+            is_denied = get_error_code(error) == "AccessDenied"
+            if not is_denied and get_error_code(error) != "NoSuchKey":
                 raise
-        if find_object_in_listing(s3, bucket, key) is None:
-            return None
+            with suppress(AccessDenied) if is_denied else nullcontext():
+                if find_object_in_listing(s3, bucket, key) is None:
+                    return None
+            if is_denied and is_last_attempt:
+                raise
     raise UnknownFact(
         f"s3:GetObject on s3://{bucket}/{key}: S3 lists this object but cannot find it, which is possible for 15 minutes after "
         "the bucket was created",
@@ -288,7 +296,11 @@ def _describe_error(error: Exception) -> str:
     if isinstance(error, ClientError):
         return _describe_client_error(error)
     cause = error.kwargs.get("error") if isinstance(error, BotoCoreError) else None
-    return str(error) if cause is None or str(cause) in str(error) else f"{error} ({cause})"
+    # urllib3's own messages have a memory address, so the same failure would give a different log message each time.
+    while isinstance(cause, BaseException) and (inner := cause.__cause__ or cause.__context__):
+        cause = inner
+    reason = getattr(cause, "strerror", None) or str(cause or "")
+    return str(error) if reason in str(error) else f"{error} ({reason})"
 
 
 def _advise_on_botocore_error(error: Exception) -> str:

@@ -40,7 +40,7 @@ def build_world(settings: Settings) -> "World":
     from zkboot.tls.node_tls import NodeTlsManager
     from zkboot.world import NO_DNS_RECORDS, World
     from zkboot.zookeeper.disk import NodeDisk
-    from zkboot.zookeeper.process.join_diagnostics import NodeJoinDiagnostics
+    from zkboot.zookeeper.protocol.join_diagnostics import NodeJoinDiagnostics
     from zkboot.zookeeper.server import NodeServer
 
     metadata = create_metadata_client(settings)

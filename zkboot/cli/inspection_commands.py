@@ -34,7 +34,7 @@ from zkboot.errors import EXIT_DONE, UnknownFact, UsageError
 from zkboot.settings import redaction
 from zkboot.settings.keys import EXTRA_PROPERTIES_KEY, KEYS
 from zkboot.settings.loading import load_settings_with_origins
-from zkboot.text import escape_unprintable, format_table
+from zkboot.text import escape_unprintable, format_table, quote_for_shell
 
 
 def _parse_watch_interval(text: str) -> float:
@@ -98,7 +98,7 @@ def status(options: Namespace) -> int:
         )
     current_status = node_status.gather_status(node_world, settings, store)
     print(format_status(current_status))
-    return current_status.ensemble_exit_code if options.check else current_status.cycle.exit_code
+    return current_status.ensemble_exit_code if options.check else current_status.exit_code
 
 
 def _show_remote_status(options: Namespace) -> int:
@@ -193,6 +193,11 @@ def logs(options: Namespace) -> int:
     if not has_matches:
         problem = f"no message in the log group {query.group} matches, with --since {escape_unprintable(options.since)}"
         advice = "go further back, as with --since 7d; check --unit and --instance; or add --all for routine messages"
+        if options.instance:
+            from zkboot.remote.console import advise_reading_console
+
+            console_advice = make_hint_rewriter(options).rewrite_text(advise_reading_console(quote_for_shell(options.instance)))
+            advice += f". An instance without a route to AWS sends no logs: {console_advice}"
         print(f"zkboot: {problem}: {advice}", file=sys.stderr)
     return EXIT_DONE
 
@@ -203,6 +208,8 @@ def config(options: Namespace) -> int:
 
     It also checks all settings, and names each problem with its file, line and key.
     """
+    from zkboot.settings.suspicious_values import find_setting_warnings
+
     loaded = load_settings_with_origins(options.config, options.set)
     values = {key: attrgetter(key)(loaded.settings) for key in KEYS if key != EXTRA_PROPERTIES_KEY}
     values |= {f"{EXTRA_PROPERTIES_KEY}.{name}": value for name, value in loaded.settings.zookeeper.extra.items()}
@@ -211,6 +218,8 @@ def config(options: Namespace) -> int:
         print(*(json.dumps({"key": key, "value": value, "origin": origin}) for key, value, origin in rows), sep="\n")
     else:
         print(*format_table((key, json.dumps(value), origin) for key, value, origin in rows), sep="\n")
+    for warning in find_setting_warnings(loaded.settings.zookeeper):
+        print(f"zkboot: WARNING: {warning}", file=sys.stderr)
     return EXIT_DONE
 
 

@@ -14,7 +14,7 @@ from zkboot.tls.status import TlsStatus
 
 JSON_KEYS_BY_TYPE: Mapping[type, str] = {
     Status: "tolerance decision=cycle.decision servers refused_connections pause tls next stream drill_failure dns_failure"
-    " silence_failure observation=cycle.observation",
+    " silence_failure warnings observation=cycle.observation",
     model.Unknown: "unknown=why",
     model.Decision: "row row_name=name action reason choices change aside back_up conditions noted=conditions",
     model.Reconfiguration: "joining leaving version",

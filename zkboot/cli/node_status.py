@@ -11,22 +11,24 @@ from zkboot import files, parallel
 from zkboot.backup import age_file
 from zkboot.backup.repository import BackupRepository
 from zkboot.backup.store import ObjectStore
-from zkboot.errors import EXIT_DONE, EXIT_HALTED, EXIT_WAITING
+from zkboot.errors import EXIT_DONE, EXIT_HALTED, EXIT_WAITING, UnknownFact
 from zkboot.host.clock import SystemClock
 from zkboot.loop import pause, quick_check
 from zkboot.loop.cycle import CycleResult, plan_cycle
 from zkboot.loop.node_state import NodeState
 from zkboot.loop.pause import Pause
+from zkboot.loop.port_checks import add_voter_reports
 from zkboot.loop.server_health import try_health_probe
 from zkboot.loop.unknown_facts import read_or_unknown
 from zkboot.model import ClusterRecord, Mode, ProbeResult, Quorum, Server, Unknown
+from zkboot.monitoring.notices import DEGRADING_NOTICES, read_notices
+from zkboot.policy import connectivity
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.policy.terms import failure_tolerance
 from zkboot.settings.keys import Settings
 from zkboot.stream import upload_progress
 from zkboot.text import format_duration
 from zkboot.tls import stage_selection
-from zkboot.tls.auth_problems import find_auth_problem
+from zkboot.tls.auth_problems import RESTART_ADVICE, find_auth_problem
 from zkboot.tls.status import TlsStatus
 from zkboot.upkeep import schedule
 from zkboot.world import World
@@ -90,22 +92,46 @@ class Status(NamedTuple):
     drill_failure: str | None = None  # why the last drill failed or could not run; "" if it passed, None if that is unknown
     dns_failure: str | None = None  # why this leader cannot update the DNS records; "" if it can, None on other members
     silence_failure: str = ""  # why this member cannot set timing.silence_limit
+    notices: Mapping[str, str] = {}  # see `zkboot.monitoring.notices`
+    reports_failure: str = ""  # why the other voters' reports of closed ports could not be read
+
+    @property
+    def warnings(self) -> tuple[str, ...]:
+        """The members that cannot connect, the members that the DNS name lacks, and this node's notices."""
+        warnings = []
+        if self.cycle.observation:
+            view = ClusterView(self.cycle.observation)
+            links = connectivity.describe_broken_links(connectivity.find_broken_links(view))
+            warnings += [f"{text}; {connectivity.CLOSED_PORTS_ADVICE}" for text in links]
+            if missing := connectivity.list_instances_missing_in_dns(view):
+                warnings.append(f"the DNS name lacks the members that do not answer the leader: {', '.join(missing)}")
+        if self.reports_failure:
+            warnings.append(f"it is unknown whether the other voters can connect to each other: {self.reports_failure}")
+        return (*warnings, *self.notices.values())
+
+    @property
+    def has_degrading_notice(self) -> bool:
+        return any(notice in DEGRADING_NOTICES for notice in self.notices)
+
+    @property
+    def exit_code(self) -> int:
+        """The exit code for this node."""
+        return max(self.cycle.exit_code, EXIT_WAITING if self.has_degrading_notice else EXIT_DONE)
 
     @property
     def tolerance(self) -> int | None:
         """The number of further voters that may fail, or None unless a quorum is known to serve."""
         view = ClusterView(self.cycle.observation) if self.cycle.observation else None
-        return (
-            failure_tolerance(len(view.serving_voters), len(view.quorum.configuration.voters)) if view and view.quorum else None
-        )
+        return connectivity.count_tolerated_failures(view) if view and view.quorum else None
 
     @property
     def ensemble_exit_code(self) -> int:
-        """The exit code for the whole ensemble. It is 0 only if all members serve, and the group lacks no instance."""
+        """The exit code for the whole ensemble. It is 0 only if all members serve without a fault, and none is missing."""
         view = ClusterView(self.cycle.observation) if self.cycle.observation else None
         if view and view.quorum and view.group and self.cycle.exit_code != EXIT_HALTED:
             wanted = max(len(view.quorum.configuration.servers), view.group.desired)
-            return EXIT_DONE if len(view.quorum.serving) >= wanted else EXIT_WAITING
+            has_fault = connectivity.find_broken_links(view) or self.reports_failure or self.has_degrading_notice
+            return EXIT_DONE if len(view.quorum.serving) >= wanted and not has_fault else EXIT_WAITING
         return max(self.cycle.exit_code, EXIT_WAITING)
 
     @property
@@ -120,6 +146,11 @@ def gather_status(world: World, settings: Settings, store: ObjectStore) -> Statu
     """
     cycle = plan_cycle(world, settings)
     observation = cycle.observation
+    reports_failure = ""
+    try:
+        observation = add_voter_reports(world, observation) if observation else None
+    except UnknownFact as error:
+        reports_failure = str(error)
     quorum = observation.quorum if observation else None
     servers = quorum.configuration.servers if isinstance(quorum, Quorum) else ()
     claims = observation.record.members if observation and isinstance(observation.record, ClusterRecord) else {}
@@ -129,6 +160,9 @@ def gather_status(world: World, settings: Settings, store: ObjectStore) -> Statu
         backup = age_file.read_newest_backup(settings.node.state_dir)
         silence_failure = tcp_timeouts.read_last_failure(settings)
         auth_problem = find_auth_problem(settings)
+        notices = read_notices(settings)
+    if observation and observation.me.instance_id in ClusterView(observation).instances_due_for_restart:
+        auth_problem = auth_problem.removesuffix(RESTART_ADVICE)
     levels = {server.id: claims[server.id].tls for server in servers if server.id in claims}
     server_stats = fetch_server_stats(servers, settings.timing.ask_timeout)
     probes = parallel.map_in_threads(lambda server: try_health_probe(world, server.address), servers, len(servers))
@@ -154,6 +188,8 @@ def gather_status(world: World, settings: Settings, store: ObjectStore) -> Statu
         drill_failure=backup.drill if backup else None,
         dns_failure=NodeState(world).fields.get("dns_failure"),
         silence_failure=silence_failure,
+        notices=notices,
+        reports_failure=reports_failure,
     )
 
 

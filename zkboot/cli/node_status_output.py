@@ -6,13 +6,26 @@ from itertools import chain
 
 from zkboot.cli.json_schema import to_json_value
 from zkboot.cli.node_status import ServerStats, Status
+from zkboot.errors import EXIT_DONE
 from zkboot.loop.cycle import CycleResult
 from zkboot.loop.pause import Pause
-from zkboot.model import Configuration, Decision, Disk, DiskState, Mode, Observation, Quorum, Report, Role, Server, Unknown
-from zkboot.policy import data_loss, explain_skipped_rows, server_health
+from zkboot.model import (
+    Action,
+    Configuration,
+    Decision,
+    Disk,
+    DiskState,
+    Mode,
+    Observation,
+    Quorum,
+    Report,
+    Role,
+    Server,
+    Unknown,
+)
+from zkboot.policy import connectivity, data_loss, explain_skipped_rows, server_health
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.policy.terms import failure_tolerance
-from zkboot.text import format_duration, format_table
+from zkboot.text import escape_unprintable, format_duration, format_table
 
 TableRow = tuple[str, ...]
 SERVER_STATS_COLUMNS = ("version", "behind", "clients", "up for")
@@ -40,7 +53,15 @@ def format_status_text(status: Status) -> str:
         (status.stream.format_line(),) if status.stream else (),
         (status.next.format_line(),) if status.next else (),
     )
-    return "\n".join([*chain.from_iterable(parts), format_plan_text(status.cycle)])
+    return "\n".join([*chain.from_iterable(parts), _describe_next_cycle(status)])
+
+
+def _describe_next_cycle(status: Status) -> str:
+    """Describe the next cycle. A node that has nothing to do says `healthy` only if the whole ensemble is."""
+    decision = status.cycle.decision
+    if decision.action is not Action.HEALTHY or (status.ensemble_exit_code == EXIT_DONE and not decision.has_warning):
+        return format_plan_text(status.cycle)
+    return f"next cycle (row {decision.row}): nothing to do on this node: {status.cycle.message.removeprefix('healthy: ')}"
 
 
 def format_status_json(status: Status) -> str:
@@ -106,7 +127,7 @@ def _describe_quorum(view: ClusterView) -> str:
         return "quorum: none was found"
     voters = len(quorum.configuration.voters)
     serving = len(view.serving_voters)
-    tolerated_failures = failure_tolerance(serving, voters)
+    tolerated_failures = connectivity.count_tolerated_failures(view)
     return (
         f"quorum: server {quorum.leader} leads, {serving} of {voters} voters serve; {tolerated_failures} more may fail; "
         f"configuration 0x{quorum.configuration.version:x}"
@@ -173,6 +194,7 @@ def _format_health_warnings(status: Status) -> Iterator[str]:
             yield (
                 f"WARNING: the tree of server {server_id} differed from the leader's after {stats.mismatches} transactions; {see}"
             )
+    yield from (f"WARNING: {escape_unprintable(warning)}" for warning in status.warnings if warning not in status.cycle.message)
     if status.drill_failure:
         yield f"WARNING: {status.drill_failure}; {see}"
     if status.dns_failure:

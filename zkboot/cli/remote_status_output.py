@@ -8,7 +8,7 @@ from zkboot.cli.json_schema import to_json_value
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.model import Action
 from zkboot.policy import data_loss
-from zkboot.remote import cluster_health
+from zkboot.remote import cluster_health, cluster_warnings
 from zkboot.remote.cluster_facts import ClusterFacts, GroupInstance
 from zkboot.remote.cluster_list import ClusterSummary
 from zkboot.remote.instance_problems import find_failing_launches, find_problems_not_covered_by
@@ -17,7 +17,9 @@ from zkboot.text import escape_unprintable, format_duration, format_table
 WARNINGS_BY_METRIC = {  # a warning is shown if its metric is above 0
     "Impaired": "a server is stuck, was just restarted for that, or its tree differs",
     "DrillFailed": "the last test restore failed",
-    "Moved": "this cluster's data goes on elsewhere, or it is a rehearsal; see docs/disaster-recovery.md#the-old-region-returns",
+    "Moved": (
+        "this cluster's data goes on elsewhere, or it is a rehearsal; see docs/rehearsals-and-moves.md#which-cluster-is-active"
+    ),
     "ZoneMajority": "the loss of one zone would end the quorum",
     "StreamStalled": "a voter does not send its transactions to the bucket",
     "SlowFailover": "a member cannot set timing.silence_limit, so it notices a dead host late",
@@ -60,9 +62,9 @@ def format_status_text(facts: ClusterFacts, hints: HintRewriter = NO_REWRITING) 
     for metric, warning in WARNINGS_BY_METRIC.items():
         if senders := [member.id for member in facts.members if member.metrics.get(metric)]:
             lines.append(f"WARNING: {warning}; `zkboot status --instance {senders[0]}` has the details")
-    problems = _collect_problems(facts)
-    lines += [escape_unprintable(holdup.problem) for holdup in find_problems_not_covered_by(facts, problems)]
-    lines += [_format_problem(problem, hints) for problem in problems]
+    lines += [_format_problem(problem, hints) for problem in _collect_problems(facts)]
+    holdups = find_problems_not_covered_by(facts, list(cluster_health.find_rollout_blockers(facts)))
+    lines += [escape_unprintable(holdup.problem) for holdup in holdups if not holdup.serious]
     serving = f"{sum(member.serves for member in facts.members)} of {facts.desired} instances are known to serve"
     suffix = "" if document["tolerance"] is None else f"; {document['tolerance']} more may fail"
     if document["health"] is cluster_health.Health.UNKNOWN:
@@ -87,11 +89,14 @@ def _collect_problems(facts: ClusterFacts) -> list[ZkbootError]:
     obstacles = {error.next_step: error for error in cluster_health.find_rollout_blockers(facts)}
     instance_problems = (problem for problem in find_problems_not_covered_by(facts, list(obstacles.values())) if problem.serious)
     blocked = (UnknownFact(problem.problem, problem.next_step) for problem in instance_problems)
-    auth = (UnknownFact(f"WARNING: {problem}") for problem in cluster_health.describe_auth_problems(facts))
+    warnings = [*cluster_health.describe_lasting_faults(facts), *cluster_warnings.describe_notices(facts, degrading=False)]
+    other_processes = set(facts.suspended_processes) - set(cluster_health.find_blocking_suspensions(facts))
+    suspensions = cluster_warnings.describe_suspensions(other_processes)
     return [
         *obstacles.values(),
         *blocked,
-        *auth,
+        *(UnknownFact(f"WARNING: {warning}") for warning in warnings),
+        *(UnknownFact(f"WARNING: {error.problem}", error.next_step) for error in suspensions),
         *(UnknownFact(f"some facts are missing: {failure}") for failure in facts.failed_calls),
     ]
 

@@ -13,14 +13,18 @@ from zkboot.loop.fact_gathering import read_instance_identity
 from zkboot.loop.node_state import NodeState
 from zkboot.model import Action, Decision, Observation, ReasonCode, Server
 from zkboot.node_protocols import JoinDiagnostics
-from zkboot.policy import join_blockers
+from zkboot.policy import connectivity, join_blockers
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.table import AwaitedEvent, row_numbers_awaiting
 from zkboot.world import World
 
 ROWS_AWAITING_FACTS = row_numbers_awaiting(AwaitedEvent.FACTS)
 ACTIONS_THAT_CAN_BE_BLOCKED = (Action.WAIT, Action.START, Action.RESTART, Action.JOIN, Action.REJOIN)
-FIREWALL_ADVICE = "check the security groups (ingress and egress), network ACLs and firewalls between the instances"
+ACL_CAUSE = (
+    "the transfer of the tree fails again and again, because clients keep creating znodes with new ACLs: "
+    "see docs/damaged-acls.md#a-new-member-cannot-join"
+)
+FIREWALL_ADVICE = "check the security groups (ingress and egress), network ACLs and firewalls"
 
 
 class Blocker(NamedTuple):
@@ -35,33 +39,50 @@ def find_blocker(world: World, node_state: NodeState, observation: Observation, 
     view = ClusterView(observation)
     if decision.action not in ACTIONS_THAT_CAN_BE_BLOCKED or observation.pause_notice or observation.terminating is True:
         return Blocker()
+    is_late = join_blockers.is_overdue_to_serve(view) or observation.restarts > 0 or join_blockers.is_in_crash_loop(view)
+    if view.quorum and not view.is_serving and is_late and world.diagnostics.has_logged_missing_acl():
+        return Blocker(ACL_CAUSE, f"; {ACL_CAUSE}")
     if join_blockers.is_in_crash_loop(view):
         output = quote_server_errors(world.diagnostics)
         cause = f"its server has ended soon after its last starts{output}"
         return Blocker(cause, output if decision.code is ReasonCode.CRASH_LOOP else f"; {cause}")
-    if decision.row in ROWS_AWAITING_FACTS:
+    if decision.row in ROWS_AWAITING_FACTS or decision.code is ReasonCode.BLOCKED:
         return Blocker(decision.reason)
     if leader := join_blockers.find_unreachable_leader(view, was_blocked="blocked" in node_state.fields):
-        cause = probe_leader_ports(world.diagnostics, node_state, view, leader) or explain_failed_restarts(
-            world.diagnostics, view, leader
+        cause = (
+            probe_leader_ports(world.diagnostics, leader)
+            or probe_voter_ports(world.diagnostics, view)
+            or explain_failed_restarts(world.diagnostics, view, leader)
         )
     else:
         cause = probe_member_ports(world.diagnostics, view)
     return Blocker(cause, f"; {cause}") if cause else Blocker()
 
 
-def probe_leader_ports(diagnostics: JoinDiagnostics, node_state: NodeState, view: ClusterView, leader: Server) -> str:
+def probe_leader_ports(diagnostics: JoinDiagnostics, leader: Server) -> str:
     """Describe the leader's quorum and election ports to which this node cannot connect. Return "" if both can be reached."""
-    # The leader logs an error for each probe that arrives.
-    if node_state.seconds_since("reached_leader") < view.observation.limits.start:
-        return ""
     ports = (leader.quorum_port, leader.election_port)
     errors = parallel.map_in_threads(lambda port: diagnostics.try_connect(leader.address, port), ports, len(ports))
     closed = [f"port {port} ({error.strerror or error})" for port, error in zip(ports, errors, strict=True) if error]
     if not closed:
-        node_state.set_timestamp("reached_leader")
         return ""
     return f"this node cannot connect to the leader {leader.address} at {' and '.join(closed)}: {FIREWALL_ADVICE}"
+
+
+def probe_voter_ports(diagnostics: JoinDiagnostics, view: ClusterView) -> str:
+    """Describe the voters' ports to which this node cannot connect, or return "".
+
+    A server follows a leader only after a majority of the voters has named that leader to it.
+    """
+    assert view.quorum is not None
+    voters = connectivity.list_other_instances(view, view.quorum.configuration.voters)
+    findings = diagnostics.find_closed_ports(view.quorum.configuration, voters.values(), view.observation.me.address) or {}
+    closed = [
+        f"{instance_id} at {connectivity.format_ports(ports)}"
+        for instance_id, server_id in voters.items()
+        if (ports := findings.get(server_id))
+    ]
+    return f"this node cannot connect to {' and '.join(closed)}: {FIREWALL_ADVICE}" if closed else ""
 
 
 def explain_failed_restarts(diagnostics: JoinDiagnostics, view: ClusterView, leader: Server) -> str:

@@ -7,8 +7,8 @@ from zkboot import policy
 from zkboot.actions import execute_action
 from zkboot.actions.context import ActionContext
 from zkboot.actions.state_writes import write_own_report
-from zkboot.errors import EXIT_DONE, EXIT_HALTED, EXIT_WAITING, Halted, SettingsError, StaleState, ZkbootError
-from zkboot.loop import pause
+from zkboot.errors import EXIT_DONE, EXIT_HALTED, EXIT_WAITING, Halted, SettingsError, StaleState, UnknownFact, ZkbootError
+from zkboot.loop import pause, port_checks
 from zkboot.loop.blockers import Blocker, find_blocker, record_blocker
 from zkboot.loop.fact_gathering import NO_SERVER_STATS, ObservedState, observe_cluster
 from zkboot.loop.housekeeping_tasks import run_housekeeping
@@ -20,6 +20,7 @@ from zkboot.model import Action, Decision, GenerationState, Observation, ReasonC
 from zkboot.node_protocols import ServerStats
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.common_rules import ACTIONS_ALLOWED_WITHOUT_AWS, decision_starts_server
+from zkboot.policy.connectivity import find_broken_links
 from zkboot.policy.data_loss import list_data_losses
 from zkboot.policy.reports import observation_with_report
 from zkboot.policy.server_health import needs_full_check_next
@@ -142,6 +143,7 @@ def plan_cycle(world: World, settings: Settings) -> CycleResult:
 def observe_and_decide(world: World, settings: Settings, node_state: NodeState) -> tuple[ObservedState, Decision]:
     """Gather the facts and apply the decision table, with the pause if the decision can be paused. Nothing is written."""
     observed = observe_cluster(world, settings, node_state)
+    observed = observed._replace(observation=port_checks.add_voter_reports_if_needed(world, observed.observation))
     decision = policy.plan_cycle(observed.observation)
     if not decision.pausable:
         return observed, decision
@@ -231,12 +233,29 @@ def run_action_and_housekeeping(
         message += f"; the lifecycle hook {hook} could not be extended: {heartbeat_failure.why}"
     elif observation.terminating is True and decision.action in IDLE_ACTIONS:
         message += describe_termination_deadline(world, hook, observation)
+    port_failure = ""
+    if decision.action is Action.HEALTHY:
+        context, port_failure = check_ports(context, node_state)
+    elif decision.action is Action.WAIT:
+        message += port_checks.explain_failing_election(world, node_state, view, observed.server_stats)
     housekeeping = run_housekeeping(context, node_state)
     if decision.action is Action.HEALTHY:
         enable_quick_checks(node_state, view)
-        node_state.fields["healthy"] = housekeeping.urgent_tasks_succeeded and not needs_full_check_next(view)
+        # Only a full check shows the leader that the other voters can connect again.
+        watches_links = view.is_leader and (find_broken_links(view) or find_broken_links(context.view))
+        has_more_to_do = needs_full_check_next(view) or port_failure or watches_links
+        node_state.fields["healthy"] = housekeeping.urgent_tasks_succeeded and not has_more_to_do
         node_state.save()
-    return message + housekeeping.message_suffix, housekeeping.warns
+    return message + port_failure + housekeeping.message_suffix, housekeeping.warns or bool(port_failure)
+
+
+def check_ports(context: ActionContext, node_state: NodeState) -> tuple[ActionContext, str]:
+    """Probe and report the members' ports. Return the context with the new report, and a message suffix if that has failed."""
+    try:
+        observation = port_checks.probe_and_report_ports(context.world, context.settings, node_state, context.view)
+    except UnknownFact as error:
+        return context, f"; could not report the members' ports: {error}"
+    return context._replace(observation=observation, view=ClusterView(observation)), ""
 
 
 def track_decision_conditions(world: World, settings: Settings, node_state: NodeState, decision: Decision) -> None:

@@ -3,6 +3,7 @@
 Durations are measured by the clock since boot. So a new boot forgets them, and keeps only `KEYS_KEPT_ACROSS_BOOTS`.
 """
 
+from collections.abc import Mapping
 from typing import Any, Literal, TypedDict, cast
 
 from zkboot.model import ClusterScope, ConditionAge, LocalNode, ProbeResult
@@ -10,7 +11,7 @@ from zkboot.world import World
 
 KEYS_KEPT_ACROSS_BOOTS = ("me", "copied", "created", "let_in", "server_id", "address", "version", "went_back")
 TimestampKey = Literal[
-    "audited", "deleted", "reported", "started", "stuck", "progressed", "out_of_memory", "dns_failed", "blocked", "reached_leader"
+    "audited", "deleted", "reported", "started", "stuck", "progressed", "out_of_memory", "dns_failed", "blocked"
 ]
 
 
@@ -37,6 +38,9 @@ class NodeStateFields(TypedDict, total=False):
     impaired: str  # what is wrong with this server
     stalled: bool  # no write came back, and the zxid stands still
     mute: int  # other voters that say that they serve, and answer no write
+    closed_ports: dict[str, list[int]]  # by instance id, the ports to which this node cannot connect; [] if it reaches all
+    connected: int  # the voters that serve and can elect each other; set only while some members cannot connect
+    not_in_dns: list[str]  # the instances that this leader leaves out of the DNS name because they do not answer it
     crowded: bool  # the quorum depends on one zone, although the subnets allow better
     dns_failure: str  # why this leader could not update the DNS records; "" if they are right
 
@@ -49,7 +53,6 @@ class NodeStateFields(TypedDict, total=False):
     out_of_memory: float  # when the server was last found to have run out of memory
     dns_failed: float  # when `dns_failure` began
     blocked: float  # since when each cycle has found a blocker
-    reached_leader: float  # when the leader's ports last accepted a probe
     audited: float  # when the last full check has found this node healthy
 
     # For the quick check:
@@ -59,6 +62,7 @@ class NodeStateFields(TypedDict, total=False):
     created: int  # the generation
     server_id: int
     address: str
+    port_targets: dict[str, int]  # the server ids of the instances whose ports this node probes
     met_version: int  # the configuration's version in the last healthy cycle
     version: int  # the configuration's version, once two healthy cycles in a row have seen it
 
@@ -66,6 +70,16 @@ class NodeStateFields(TypedDict, total=False):
 def last_health_probe(state: NodeStateFields) -> ProbeResult | None:
     fields = state.get("pulse", {})
     return ProbeResult(**fields) if fields.keys() == set(ProbeResult._fields) else None
+
+
+def merge_closed_ports(state: NodeStateFields, findings: Mapping[int, tuple[int, ...]]) -> dict[str, list[int]]:
+    """Return the field `closed_ports` after a probe. A member that has no finding now keeps its last finding."""
+    previous = state.get("closed_ports", {})
+    return {
+        instance_id: list(findings[server_id]) if server_id in findings else previous[instance_id]
+        for instance_id, server_id in state.get("port_targets", {}).items()
+        if server_id in findings or instance_id in previous
+    }
 
 
 class NodeState:

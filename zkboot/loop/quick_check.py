@@ -18,9 +18,10 @@ from zkboot.aws.imds import ImdsClient
 from zkboot.errors import ZkbootError
 from zkboot.host.clock import SystemClock
 from zkboot.loop.lock import NodeLockBusy, hold_node_lock
-from zkboot.loop.node_state import NodeStateFields, last_health_probe
+from zkboot.loop.node_state import NodeStateFields, last_health_probe, merge_closed_ports
 from zkboot.model import SERVING_MODES, Configuration, Mode, ProbeResult, Role
 from zkboot.monitoring import metrics_collector
+from zkboot.monitoring.notices import Notice, read_notices
 from zkboot.node_protocols import ServerStats
 from zkboot.settings import sizing
 from zkboot.settings.keys import Settings
@@ -29,9 +30,9 @@ from zkboot.stream.local_purge import purge_if_disk_is_filling
 from zkboot.tls.auth_problems import read_secret_failure
 from zkboot.tls.status import is_renewal_overdue
 from zkboot.zookeeper.config import dynamic_config, tls_files
-from zkboot.zookeeper.data import node_state_file, startup_digest_check
+from zkboot.zookeeper.data import lost_acls, node_state_file, startup_digest_check
 from zkboot.zookeeper.data.snapshot_verifier import SnapshotVerifier
-from zkboot.zookeeper.protocol import four_letter_words, health_probe, tcp_timeouts
+from zkboot.zookeeper.protocol import four_letter_words, health_probe, port_probe, tcp_timeouts
 
 TIMER_ARGV = ["recover", "--quiet"]
 NON_LEADER_FULL_CHECK_FACTOR = 6  # the other members run a full check this many times less often than the leader
@@ -75,6 +76,11 @@ def run_quick_check(settings: Settings) -> str:
         with suppress(ZkbootError):  # the next full check reports the error
             tcp_timeouts.apply_to_quorum_connections(settings)
         if why_full_check_needed(facts) or facts.server_stats is None or not _probe_health_and_save(settings, facts):
+            return ""
+        if _have_closed_ports_changed(settings, facts):
+            return ""
+        # Only a full check repairs lost ACLs, and saves or clears their notice.
+        if lost_acls.has_lost_acls(settings) or Notice.LOST_ACLS in read_notices(settings):
             return ""
         metrics_collector.publish_metrics(settings, metrics_collector.HEALTHY_OUTCOME)
         with suppress(OSError):
@@ -205,10 +211,13 @@ def run_health_probes(facts: QuickCheckFacts, probe: Callable[[str], ProbeResult
         return {}  # the server refuses this client, and a full check would learn no more
     members = facts.configuration.servers if own_probe.mode is Mode.LEADER else ()
     other_probes = (probe(member.address) for member in members if member.address != address)
-    has_symptom = own_probe.diagnose(last_health_probe(facts.node_state)) or any(
-        other and other.diagnose(None) for other in other_probes
+    previous = last_health_probe(facts.node_state)
+    has_symptom = own_probe.diagnose(previous) or any(other and other.diagnose(None) for other in other_probes)
+    # A client may have deleted or replaced the identity znode. Only the leader can write it again.
+    identity_changed = (
+        own_probe.mode is Mode.LEADER and previous is not None and previous.identity_zxid != own_probe.identity_zxid
     )
-    return {"pulse": own_probe._asdict(), "healthy": False} if has_symptom else {"pulse": own_probe._asdict()}
+    return {"pulse": own_probe._asdict(), "healthy": False} if has_symptom or identity_changed else {"pulse": own_probe._asdict()}
 
 
 def _probe_health_and_save(settings: Settings, facts: QuickCheckFacts) -> bool:
@@ -217,6 +226,17 @@ def _probe_health_and_save(settings: Settings, facts: QuickCheckFacts) -> bool:
         with suppress(NodeLockBusy, OSError), hold_node_lock(settings.node.state_dir, 0.0, print, SystemClock()):
             node_state_file.write_node_state(settings.node, node_state_file.read_node_state(settings.node) | updates)
     return updates.get("healthy", True)
+
+
+def _have_closed_ports_changed(settings: Settings, facts: QuickCheckFacts) -> bool:
+    """Whether this voter reaches other ports of the members than at its last full check, which then has to report them."""
+    state = facts.node_state
+    if facts.configuration is None or not state.get("port_targets"):
+        return False
+    findings = port_probe.find_closed_ports(
+        facts.configuration, state["port_targets"].values(), state["address"], settings.timing.ask_timeout
+    )
+    return merge_closed_ports(state, findings) != state["closed_ports"]
 
 
 def _query_stats_after_election(query: Callable[[], ServerStats | None]) -> ServerStats | None:

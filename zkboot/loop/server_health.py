@@ -11,7 +11,7 @@ from zkboot.errors import UnknownFact
 from zkboot.loop.node_state import NodeState, last_health_probe
 from zkboot.model import SERVING_MODES, Action, Decision, Observation, ProbeResult, ServerHealth, ServerProcess, Symptom
 from zkboot.node_protocols import ServerStats
-from zkboot.policy import server_health
+from zkboot.policy import connectivity, server_health
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.terms import CONDITION_ONLY_FAILING_MEMBER, CONDITION_SERVER_STUCK
 from zkboot.world import World
@@ -88,5 +88,10 @@ def record_server_health(node_state: NodeState, view: ClusterView, decision: Dec
     state["impaired"] = server_health.describe_impairment(view)
     probed_voter_ids = {voter.id for voter in server_health.last_known_voters(view)} & vitals.peer_probe_succeeded.keys()
     state["mute"] = len(probed_voter_ids - view.quorum.serving) if view.quorum else 0
+    if connectivity.find_broken_links(view):
+        state["connected"] = connectivity.count_connected_voters(view)
+    else:
+        state.pop("connected", None)
+    state["not_in_dns"] = connectivity.list_instances_missing_in_dns(view)
     if view.group is not None and view.record is not None:
         state["crowded"] = bool(server_health.find_quorum_critical_zone(view))

@@ -149,3 +149,5 @@ class Report(NamedTuple):
     observers: bool = False  # its zkboot knows the observers' group
     is_shutdown_report: bool = False  # if so, `data` is undamaged, and is all that the server has ever logged
     desired_tls_stage: int | None = None  # by its settings; None if its zkboot knows no rolling restarts
+    # The ports to which this voter cannot connect, for each instance that it has probed. None if its zkboot has never probed.
+    closed_ports: Mapping[str, tuple[int, ...]] | None = None

@@ -23,7 +23,7 @@ METRICS: Mapping[str, MetricDefinition] = {
     "Quorum": MetricDefinition("None", "1 if this node sees a leader that serves and writes do not stall, otherwise 0."),
     "Voters": MetricDefinition("Count", "The number of voters in the ensemble's configuration. Only the leader sends it."),
     "Tolerance": MetricDefinition(
-        "Count", "How many more voters can fail without a loss of the quorum. Only the leader sends it."
+        "Count", "How many more voters can fail, so that the rest can still elect a leader. Only the leader sends it."
     ),
     "Spares": MetricDefinition(
         "Count",
@@ -64,6 +64,7 @@ METRICS: Mapping[str, MetricDefinition] = {
         "1 if this member cannot use a secret, still accepts SASL users that you have removed, or cannot accept any SASL "
         "login, otherwise 0.",
     ),
+    "LostAcls": MetricDefinition("None", "1 if this member has a znode whose ACL its server lacks, otherwise 0."),
     "ImageDays": MetricDefinition(
         "Count", "The number of days since this node's image was built. It is not sent if the image has no build date."
     ),

@@ -20,8 +20,9 @@ from zkboot import __version__, files
 from zkboot.backup import age_file, moved_marker
 from zkboot.errors import UnknownFact
 from zkboot.host import clock, image
-from zkboot.model import SERVING_MODES, Mode
+from zkboot.model import SERVING_MODES, Mode, ReasonCode
 from zkboot.monitoring import metrics
+from zkboot.monitoring.notices import Notice, read_notices
 from zkboot.settings import sizing
 from zkboot.settings.keys import Settings
 from zkboot.stream import upload_progress
@@ -31,7 +32,7 @@ from zkboot.zookeeper.config import tls_files as certificates
 from zkboot.zookeeper.data import node_state_file
 from zkboot.zookeeper.protocol import four_letter_words, tcp_timeouts
 from zkboot.zookeeper.protocol.four_letter_words import metric_value
-from zkboot.zookeeper.protocol.health_probe import MAX_PROBE_SECONDS
+from zkboot.zookeeper.protocol.health_probe import MAX_PROBE_SECONDS, probe_member
 
 JOURNAL_SOCKET_PATH = "/run/systemd/journal/socket"
 SYSLOG_IDENTIFIER = "zkboot-metrics"
@@ -85,12 +86,31 @@ def publish_metrics(settings: Settings, outcome: CycleOutcome) -> None:
     if values.get("AuthProblem"):
         with contextlib.suppress(OSError):
             extra_fields["AuthError"] = find_auth_problem(settings)
+    if role := _read_own_role(settings, address):
+        extra_fields["Role"] = role
+    extra_fields |= {name: finding for name, finding in _collect_findings(settings, node_state) if finding}
     document = metrics.build_emf_document(settings.cluster, instance_id, clock.SystemClock().now(), values, extra_fields)
     if settings.zookeeper.metrics_port:
         with contextlib.suppress(OSError):
             files.write_atomically(get_latest_metrics_path(settings), json.dumps(document))
     if settings.aws.log_group:
         send_to_journal(json.dumps(document), SYSLOG_IDENTIFIER, DEBUG_PRIORITY)
+
+
+def _read_own_role(settings: Settings, address: str) -> str:
+    """Return this member's role in its configuration, or "" if that is unknown."""
+    with contextlib.suppress(UnknownFact, OSError):
+        members = dynamic_config.read_committed(settings.node.conf_dir)
+        return next((server.role for server in (members.servers if members else ()) if server.address == address), "")
+    return ""
+
+
+def _collect_findings(settings: Settings, node_state: Mapping[str, Any]) -> Iterator[tuple[str, object]]:
+    """Yield the fields from which `zkboot status --cluster` makes its warnings."""
+    yield "ClosedPorts", {instance_id: ports for instance_id, ports in node_state.get("closed_ports", {}).items() if ports}
+    yield "NotInDns", node_state.get("not_in_dns")
+    with contextlib.suppress(OSError):
+        yield "Notices", read_notices(settings)
 
 
 def get_latest_metrics_path(settings: Settings) -> str:
@@ -116,7 +136,9 @@ def collect_metrics(settings: Settings, outcome: CycleOutcome, address: str) -> 
     # A leader may continue for a while although it can commit nothing. So if the cycle got no session, a server that says that it
     # serves does not prove a quorum.
     quorum = True if serves and outcome.quorum is not None else outcome.quorum
-    if serves and node_state.get("stalled"):
+    if serves and quorum is None and outcome.code == ReasonCode.BLOCKED and _is_write_answered(settings, address):
+        yield "Quorum", 1
+    elif serves and node_state.get("stalled"):
         yield "Quorum", 0
     else:
         yield "Quorum", None if quorum is None else int(quorum)
@@ -128,6 +150,8 @@ def collect_metrics(settings: Settings, outcome: CycleOutcome, address: str) -> 
     yield "DiskUsed", _measure_fullest_disk_percent(settings)
     yield from _collect_backup_metrics(settings)
     yield "CertificateDays", _read_certificate_days_left(settings)
+    with contextlib.suppress(OSError):
+        yield "LostAcls", int(Notice.LOST_ACLS in read_notices(settings))
     if serves:
         yield "Znodes", metric_value(mntr, "zk_znode_count")
         yield "HeapUsed", _estimate_heap_used_percent(settings, mntr)
@@ -149,6 +173,14 @@ def collect_metrics(settings: Settings, outcome: CycleOutcome, address: str) -> 
         yield from _collect_leader_metrics(mntr, node_state)
 
 
+def _is_write_answered(settings: Settings, address: str) -> bool:
+    """Whether a health probe proves the quorum, which a blocked zkboot has not found out in its cycle."""
+    with contextlib.suppress(OSError):
+        probe = probe_member(settings, address)
+        return probe is not None and probe.seconds is not None
+    return False
+
+
 def _collect_leader_metrics(mntr: Mapping[str, str], node_state: Mapping[str, Any]) -> Iterator[tuple[str, float | None]]:
     voters = metric_value(mntr, "zk_quorum_size")
     followers = metric_value(mntr, "zk_synced_followers")
@@ -157,7 +189,8 @@ def _collect_leader_metrics(mntr: Mapping[str, str], node_state: Mapping[str, An
     if voters is not None and followers is not None:
         # A dead voter may be both out of sync and "mute" (it answers no write). `min` avoids subtracting that voter twice.
         working_voters = min(followers - (non_voting_followers or 0) + 1, voters - node_state.get("mute", 0))
-        yield "Tolerance", working_voters - (voters // 2 + 1)
+        majority = voters // 2 + 1
+        yield "Tolerance", min(working_voters - majority, max(node_state.get("connected", voters) - majority, 0))
     yield "Spares", metric_value(mntr, "zk_synced_observers")
     if "crowded" in node_state:
         yield "ZoneMajority", int(node_state["crowded"])

@@ -3,6 +3,7 @@
 from zkboot.model import Action, Decision
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.row_helpers import make_decision
+from zkboot.text import escape_unprintable
 
 
 def has_operator_intent(view: ClusterView) -> bool:
@@ -46,6 +47,8 @@ def describe_identity_conflict(view: ClusterView) -> str:
             "old version of the record was put back. Put back the version that it replaced: "
             f"{advise_listing_record_versions(view)}"
         )
+    if foreign is not None and is_address_of_running_member(view, foreign.address):
+        return describe_copied_identity(foreign.cluster_id)
     if foreign is not None:
         own_cluster = record or disk_identity
         return (
@@ -54,6 +57,21 @@ def describe_identity_conflict(view: ClusterView) -> str:
             "Remove this address from the configuration there, or terminate this instance: its replacement has another address"
         )
     return ""
+
+
+def is_address_of_running_member(view: ClusterView, address: str) -> bool:
+    """Whether an instance of the cluster record runs at this address. A terminated member's address may have been reused."""
+    if view.record is None or view.group is None:
+        return False
+    instances = (view.group.instances.get(claim.instance_id) for claim in view.record.members.values())
+    return any(instance and instance.state == "running" and instance.address == address for instance in instances)
+
+
+def describe_copied_identity(cluster_id: str) -> str:
+    return (
+        f"the znode /zkboot names cluster {escape_unprintable(cluster_id[:64])}, not this one. If a client has copied it here, "
+        "type `delete /zkboot` in zkCli.sh; see docs/troubleshooting.md#zkboot-was-copied"
+    )
 
 
 def advise_listing_record_versions(view: ClusterView) -> str:

@@ -1,6 +1,7 @@
 """The leader's part of the row `member_serving`: at most one reconfiguration in each cycle."""
 
 from zkboot.model import Action, Decision, Quorum, Reconfiguration, Role, Server
+from zkboot.policy import connectivity
 from zkboot.policy.canary import describe_waiting_canary
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.row_helpers import as_voters, make_decision, termination_reason
@@ -84,7 +85,7 @@ def decide_next_reconfiguration(view: ClusterView) -> Decision:
             (), terminated_observers, f"terminated observers are removed: {view.describe_servers(terminated_observers)}"
         )
     missing = tuple(v for v in voters if v not in view.serving_voters)
-    tolerated_failures = failure_tolerance(serving, len(voters))
+    tolerated_failures = connectivity.count_tolerated_failures(view)
     notes = (
         (f"; not serving: {view.describe_servers(missing)}" if missing else "")
         + describe_delayed_termination(view)

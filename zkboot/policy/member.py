@@ -1,7 +1,7 @@
 """The decisions of a node that is a member of a serving quorum."""
 
 from zkboot.model import Action, ClusterRecord, Decision, DiskState, GenerationState, Role, Unknown
-from zkboot.policy import canary
+from zkboot.policy import canary, connectivity
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.joining import describe_unknown_join_fact
 from zkboot.policy.leader_reconfiguration import decide_next_reconfiguration, describe_delayed_termination
@@ -176,6 +176,7 @@ def decide_routine_duty(view: ClusterView) -> Decision:
         if is_waiting_in_launch_hook(view):
             return (
                 canary.abandon_if_superseded(view)
+                or connectivity.wait_until_ports_are_reached(view)
                 or canary.wait_for_comparison(view)
                 or make_decision(
                     Action.COMPLETE_LAUNCH_HOOK,

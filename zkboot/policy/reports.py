@@ -29,6 +29,7 @@ def build_own_report(observation: Observation, view: ClusterView, reported_state
         ids=data.server_ids if data else (),
         observers=True,
         desired_tls_stage=observation.desired_tls_stage,
+        closed_ports=current_report.closed_ports if current_report else None,
         etag=current_report.etag if current_report else "",
     )
 

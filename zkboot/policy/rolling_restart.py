@@ -6,7 +6,7 @@ the next member finds either that name, or a server that does not serve, or a se
 """
 
 from zkboot.model import Action, Decision, DiskState, Symptom, TlsStage, Unknown
-from zkboot.policy import member, server_health
+from zkboot.policy import connectivity, member, server_health
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.row_helpers import make_decision
 
@@ -43,6 +43,8 @@ def why_no_member_may_restart(view: ClusterView) -> str:
     not_serving = {*view.living_claims, *(v.id for v in view.quorum.configuration.voters)} - view.quorum.serving
     if not_serving:
         return f"server {min(not_serving)} does not serve"
+    if connectivity.count_connected_voters(view) < len(view.serving_voters):
+        return "; ".join(connectivity.describe_broken_links(connectivity.find_broken_links(view)))
     return (
         "" if server_health.group_is_stable(view) else "not all instances are in service, or an operator command is in progress"
     )

@@ -97,6 +97,7 @@ def report_to_json(report: Report) -> bytes:
             **({"observers": True} if report.observers else {}),
             **({"last": True} if report.is_shutdown_report else {}),
             **({} if report.desired_tls_stage is None else {"tls_wish": report.desired_tls_stage}),
+            **({} if report.closed_ports is None else {"closed_ports": report.closed_ports}),
         },
         SCHEMA,
     )
@@ -278,7 +279,15 @@ def _parse_report(document: JsonField) -> Report:
         observers="observers" in fields and fields["observers"].as_bool(),
         is_shutdown_report="last" in fields and fields["last"].as_bool(),
         desired_tls_stage=fields["tls_wish"].as_int_between(0, max(TlsStage)) if "tls_wish" in fields else None,
+        closed_ports=_parse_closed_ports(fields["closed_ports"]) if "closed_ports" in fields else None,
     )
+
+
+def _parse_closed_ports(closed_ports: JsonField) -> dict[str, tuple[int, ...]]:
+    return {
+        instance_id: tuple(port.as_int_between(1, 65535) for port in ports.as_list())
+        for instance_id, ports in closed_ports.as_object().items()
+    }
 
 
 def _parse_id_ranges(ids: JsonField) -> tuple[int, ...]:

@@ -4,7 +4,6 @@ Times are seconds since 1970 by AWS's clock, never by this machine's clock.
 """
 
 import json
-import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, nullcontext, suppress
 from typing import Any, NamedTuple
@@ -14,16 +13,15 @@ from zkboot.aws.cloudwatch_logs import LogGroup
 from zkboot.aws.imds import OBSERVER_GROUP_SUFFIX
 from zkboot.aws.s3_store import S3Store
 from zkboot.aws.session import get_shared_clients, translate_aws_errors
-from zkboot.errors import UnknownFact
+from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.loop import pause
 from zkboot.loop.pause import Pause
-from zkboot.model import ClusterRecord
+from zkboot.model import ClusterRecord, Role
 from zkboot.monitoring.logs.journal import METRICS_STREAM
 from zkboot.record import store as records
-from zkboot.remote import discovery
+from zkboot.remote import console, discovery, recovery_facts
 from zkboot.remote.health_reasons import UnhealthyReason, parse_reason_from_metrics
 from zkboot.settings.keys import Aws, Settings
-from zkboot.text import escape_unprintable
 from zkboot.tls import stage_selection
 from zkboot.tls.status import TlsStatus
 from zkboot.tls.tls_stages import STAGE_BY_TLS_SETTING
@@ -31,9 +29,7 @@ from zkboot.tls.tls_stages import STAGE_BY_TLS_SETTING
 MAX_METRICS_AGE_SECONDS = 180.0  # older metrics count as unknown, unless timing.recover_interval is longer than a minute
 FIRST_LOG_TIMEOUT_SECONDS = 600.0  # this long after its launch, an instance that reaches AWS has sent a log message
 CONSOLE_CHECK_DELAY_SECONDS = 60.0  # this long after its launch, the console of an instance without metrics is read
-# A line of zkboot among the console's, after the prefix of the kernel or cloud-init: a log message, or an error.
-ZKBOOT_CONSOLE_LINE_PATTERN = re.compile(r"(?:^|\]: )((?:\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ|zkboot:) [^\r\n]+)", re.MULTILINE)
-CONSOLE_LINES_QUOTED = 2  # a boot that has failed ends with the cause, and then a line about recovery
+ACTIVE_REFRESH_STATUSES = ("Pending", "InProgress", "Baking", "Cancelling", "RollbackInProgress")
 
 
 class GroupInstance(NamedTuple):
@@ -57,7 +53,21 @@ class GroupInstance(NamedTuple):
 
     @property
     def serves(self) -> bool:
-        return "Znodes" in self.metrics and self.metrics.get("Quorum") == 1
+        """Whether the server serves. `Quorum` is missing if only zkboot's cycle has failed."""
+        return "Znodes" in self.metrics and self.metrics.get("Quorum") != 0
+
+    @property
+    def may_vote(self) -> bool:
+        """Whether the member is not known to be an observer or a spare. Images up to 0.11.0 do not send their role."""
+        return not self.observer and self.metrics.get("Role") != Role.OBSERVER
+
+
+class SuspendedProcess(NamedTuple):
+    """A process of Auto Scaling that an operator has suspended, or AWS itself after a day of failed launches."""
+
+    group: str
+    name: str
+    reason: str = ""
 
 
 class ScalingActivity(NamedTuple):
@@ -91,9 +101,26 @@ class ClusterFacts(NamedTuple):
     tls_stages_left: int = 0  # how often the servers must still restart until they use TLS as the settings ask
     tls_holdouts: tuple[str, ...] = ()  # members that will not do that by themselves
     record_written_at: float = 0.0  # when the record was last written
-    az_rebalance_enabled: bool = True  # Auto Scaling may move instances of the voters' group to other zones
+    suspended_processes: tuple[SuspendedProcess, ...] = ()
     versions: tuple[str, ...] = ()  # of the members' images
     failed_calls: tuple[str, ...] = ()  # the calls that have failed, and whose facts are missing here
+    commands_in_preparation: tuple[str, ...] = ()  # confirmed commands that are not in the record yet
+    listed_backup_age: float | None = None  # from the bucket; read only if no member knows the age
+
+    @property
+    def leader_metrics(self) -> Mapping[str, Any]:
+        """The newest metrics of a leader, which are empty if no leader has sent any."""
+        of_leaders = (member.metrics for member in self.members if "Tolerance" in member.metrics)
+        return max(of_leaders, key=lambda metrics: metrics["Time"], default={})
+
+    @property
+    def is_refreshing(self) -> bool:
+        return any(refresh.status in ACTIVE_REFRESH_STATUSES for refresh in self.refreshes)
+
+    @property
+    def instances_to_restart(self) -> set[str]:
+        requested = {*self.record.restart.waiting, self.record.restart.current} if self.record else set()
+        return requested & {member.id for member in self.members}
 
     def seconds_since_launch(self, member: GroupInstance) -> float:
         """Return the seconds since the launch of an instance that is not in service yet, or 0 for any other instance."""
@@ -181,14 +208,10 @@ def gather_cluster_facts(settings: Settings) -> ClusterFacts:
             for instance_id, report in reports.items()
             if instance_id in members and report.desired_tls_stage != STAGE_BY_TLS_SETTING[tls.desired_mode]
         ),
-        az_rebalance_enabled=not any(
-            process["ProcessName"] == "AZRebalance" and not group["AutoScalingGroupName"].endswith(OBSERVER_GROUP_SUFFIX)
-            for group in groups[cluster]
-            for process in group.get("SuspendedProcesses", ())
-        ),
+        suspended_processes=tuple(_list_suspended_processes(groups[cluster])),
         record_written_at=max((entry.modified for entry in store.list(records.record_key(cluster))), default=0.0),
     )
-    facts = _add_console_summaries(settings.aws, facts)
+    facts = _add_recovery_facts(settings, logs, _add_console_summaries(settings.aws, facts))
     overdue = (
         member
         for member in facts.members
@@ -215,23 +238,30 @@ def _fetch_activities_newest_first(settings: Settings, group_names: Sequence[str
 def _add_console_summaries(aws: Aws, facts: ClusterFacts) -> ClusterFacts:
     def with_console(member: GroupInstance) -> GroupInstance:
         is_overdue = not member.metrics and facts.seconds_since_launch(member) > CONSOLE_CHECK_DELAY_SECONDS
-        return member._replace(console_summary=_summarize_console(aws, member.id)) if is_overdue else member
+        return member._replace(console_summary=console.summarize_console(aws, member.id)) if is_overdue else member
 
     return facts._replace(members=tuple(map(with_console, facts.members)))
 
 
-def _summarize_console(aws: Aws, instance: str) -> str:
-    """Quote zkboot's last lines on the instance's console, or say why there are none."""
-    try:
-        with translate_aws_errors("ec2:GetConsoleOutput", instance):
-            output = (
-                get_shared_clients(aws).get_client("ec2").get_console_output(InstanceId=instance, Latest=True).get("Output", "")
-            )
-    except UnknownFact as error:
-        return f"the cause is unknown, because its console cannot be read ({error.problem})"
-    if lines := ZKBOOT_CONSOLE_LINE_PATTERN.findall(output)[-CONSOLE_LINES_QUOTED:]:
-        return f"its console ends with: {escape_unprintable(' | '.join(lines))}"
-    return "the cause is unknown, because its console has no line of zkboot"
+def _add_recovery_facts(settings: Settings, logs: LogGroup, facts: ClusterFacts) -> ClusterFacts:
+    """Add what a restore leaves unknown. A failure of the log group is named with the metrics, and an age stays unknown."""
+    instances = {member.id for member in facts.members}
+    with suppress(UnknownFact):
+        commands = recovery_facts.find_commands_in_preparation(logs, instances, facts.record_written_at, facts.now)
+        facts = facts._replace(commands_in_preparation=tuple(commands))
+    if facts.record and not any("BackupAge" in member.metrics for member in facts.members):
+        with suppress(ZkbootError):
+            facts = facts._replace(listed_backup_age=recovery_facts.read_newest_backup_age(settings, facts.record.cluster_id))
+    return facts
+
+
+def _list_suspended_processes(groups: Sequence[Any]) -> Iterator[SuspendedProcess]:
+    for group in groups:
+        name = group["AutoScalingGroupName"]
+        for process in group.get("SuspendedProcesses", ()):
+            # The Terraform module itself keeps the observers from being moved.
+            if process["ProcessName"] != "AZRebalance" or not name.endswith(OBSERVER_GROUP_SUFFIX):
+                yield SuspendedProcess(name, process["ProcessName"], process.get("SuspensionReason", ""))
 
 
 def list_group_instances(groups: Sequence[Any]) -> Iterator[GroupInstance]:

@@ -11,11 +11,12 @@ from typing import Any
 
 from zkboot.errors import EXIT_DONE, EXIT_HALTED, EXIT_WAITING, Halted, ZkbootError
 from zkboot.model import GenerationState, ReasonCode
-from zkboot.remote import health_reasons
-from zkboot.remote.cluster_facts import ClusterFacts, GroupInstance
-from zkboot.remote.instance_problems import BLOCKING_CODES, find_failing_launches, find_instance_problems
+from zkboot.policy import connectivity
+from zkboot.remote import cluster_warnings, console, health_reasons
+from zkboot.remote.causes import summarize_cause
+from zkboot.remote.cluster_facts import ACTIVE_REFRESH_STATUSES, ClusterFacts, GroupInstance, SuspendedProcess
+from zkboot.remote.instance_problems import BLOCKING_CODES, find_instance_problems
 
-ACTIVE_REFRESH_STATUSES = ("Pending", "InProgress", "Baking", "Cancelling", "RollbackInProgress")
 LAUNCH_BEFORE_TERMINATE_PREFERENCES = "MinHealthyPercentage=100,MaxHealthyPercentage=110"  # or else AWS terminates first
 LAUNCH_GRACE_SECONDS = 300.0  # a blocked instance ends a wait only this long after its launch, as a new IAM role needs time
 DNS_FAILURE_GRACE_SECONDS = 180.0  # Route 53 throttles, and a new IAM role needs time
@@ -48,7 +49,7 @@ class MemberHalted(Halted):
 
 class Health(StrEnum):
     HEALTHY = "healthy"
-    DEGRADED = "degraded"  # a quorum serves, but a member does not, or is missing, or a new instance cannot join
+    DEGRADED = "degraded"  # a quorum serves, but a member is missing or has a fault, or a command replaces the data
     DOWN = "down"
     HALTED = "halted"
     OFF = "off"  # the group is scaled to zero
@@ -75,7 +76,12 @@ def classify_health(metrics: Mapping[str, Any], desired: int, serving: int) -> H
 
 def assess_cluster_health(facts: ClusterFacts) -> Health:
     ensemble_health = _assess_ensemble_health(facts)
-    return Health.DEGRADED if ensemble_health is Health.HEALTHY and find_failing_launches(facts) else ensemble_health
+    has_fault = (
+        any(problem.serious for problem in find_instance_problems(facts))
+        or cluster_warnings.describe_degrading_faults(facts)
+        or any(_describe_generation_change(facts))
+    )
+    return Health.DEGRADED if ensemble_health is Health.HEALTHY and has_fault else ensemble_health
 
 
 def _assess_ensemble_health(facts: ClusterFacts) -> Health:
@@ -97,7 +103,7 @@ def derive_ensemble_metrics(facts: ClusterFacts) -> dict[str, Any]:
     lead.
     """
     all_metrics = [member.metrics for member in facts.members]
-    leader = max((metrics for metrics in all_metrics if "Tolerance" in metrics), key=lambda metrics: metrics["Time"], default={})
+    leader = facts.leader_metrics
     # A new instance that reaches nobody says nothing about a leader that is known.
     relevant_metrics = [member.metrics for member in facts.members if not leader or not member.is_launching or member.serves]
     later_quorum_values = [
@@ -106,10 +112,15 @@ def derive_ensemble_metrics(facts: ClusterFacts) -> dict[str, Any]:
     is_quorum_lost = 1 not in later_quorum_values and 2 * later_quorum_values.count(0) > leader.get("Voters", 0)
     ensemble = {"Quorum": 0} if is_quorum_lost else dict(leader)
     if "Voters" in ensemble:  # a member may have ended since
-        spare_voters = sum(member.serves and not member.observer for member in facts.members) - (ensemble["Voters"] // 2 + 1)
+        voters = [member.id for member in facts.members if member.serves and member.may_vote]
+        connected = connectivity.count_fully_connected(voters, cluster_warnings.find_broken_links(facts))
+        spare_voters = connected - (ensemble["Voters"] // 2 + 1)
         ensemble["Tolerance"] = min(ensemble["Tolerance"], max(spare_voters, 0))
     ages = [metrics["BackupAge"] + facts.now - metrics["Time"] for metrics in all_metrics if "BackupAge" in metrics]
-    return ensemble | {"Halted": any(metrics.get("Halted") for metrics in all_metrics), "BackupAge": min(ages, default=None)}
+    return ensemble | {
+        "Halted": any(metrics.get("Halted") for metrics in all_metrics),
+        "BackupAge": min(ages, default=facts.listed_backup_age),
+    }
 
 
 def describe_pending_scaling(members: Sequence[GroupInstance], desired: int) -> Iterator[str]:
@@ -132,35 +143,39 @@ def describe_changes_in_progress(facts: ClusterFacts) -> Iterator[str]:
     )
     yield from describe_pending_scaling(facts.members, facts.desired)
     if facts.record and facts.desired:
-        if facts.record.intent:
-            yield f"{facts.record.intent.command} on {facts.record.intent.instance_id}"
-        if facts.record.state is not GenerationState.CREATED:
-            yield f"{facts.record.state} generation {facts.record.generation}"
-        to_restart = {*facts.record.restart.waiting, facts.record.restart.current} & {member.id for member in facts.members}
-        if to_restart:
-            yield f"{len(to_restart)} to restart"
+        yield from _describe_generation_change(facts)
+        if facts.instances_to_restart:
+            yield f"{len(facts.instances_to_restart)} to restart"
         if facts.tls_stages_left:
             yield f"{facts.tls_stages_left} more steps of TLS"
 
 
-def describe_auth_problems(facts: ClusterFacts) -> list[str]:
-    """Describe why revoked access may still work, or why logins fail. Members with the same problem share one sentence."""
-    instances: dict[str, list[str]] = {}
-    for member in facts.members:
-        if member.metrics.get("AuthProblem"):
-            instances.setdefault(str(member.metrics.get("AuthError") or "a secret cannot be used"), []).append(member.id)
-    return [f"on {', '.join(ids)}, {problem}" for problem, ids in instances.items()]
+def _describe_generation_change(facts: ClusterFacts) -> Iterator[str]:
+    if facts.record and facts.record.intent:
+        yield f"{facts.record.intent.command} on {facts.record.intent.instance_id}"
+    else:
+        yield from facts.commands_in_preparation
+    if facts.record and facts.record.state is not GenerationState.CREATED:
+        yield f"{facts.record.state} generation {facts.record.generation}"
+
+
+def describe_lasting_faults(facts: ClusterFacts) -> list[str]:
+    """Describe the faults with which a wait does not succeed, except those that are named as an instance's problem."""
+    named_causes = {problem.cause for problem in find_instance_problems(facts) if problem.serious}
+    return [*cluster_warnings.describe_degrading_faults(facts), *cluster_warnings.describe_auth_problems(facts, named_causes)]
 
 
 def list_unmet_wait_conditions(facts: ClusterFacts) -> list[str]:
     """Return the conditions that `status --wait` still waits for. The list is empty if all is done."""
-    in_progress = [*describe_changes_in_progress(facts), *describe_auth_problems(facts), *facts.failed_calls]
+    in_progress = [*describe_changes_in_progress(facts), *describe_lasting_faults(facts), *facts.failed_calls]
     if in_progress or not facts.desired:
         return in_progress
     health = assess_cluster_health(facts)
     if health is Health.DEGRADED:  # after each change, until the next metrics have come
         not_serving = [f"{member.id} has not reported yet that it serves" for member in facts.members if not member.serves]
         diverged = [f"the tree of {member.id} differs from the others'" for member in facts.members if _has_diverged(member)]
+        if not not_serving and not diverged and find_instance_problems(facts):
+            return [f"the health is {health}"]
         return not_serving + diverged or ["the leader has not reported yet that all voters serve"]
     if health is not Health.HEALTHY:
         return [f"the health is {health}"]
@@ -188,10 +203,12 @@ def find_rollout_blockers(
         reason = reported.text or f"`{logs_command} --instance {member.id}` says why"
         if member.metrics.get("Halted") and facts.desired and member.metrics["Time"] >= halts_since:
             yield MemberHalted(f"{member.id}: {reason}", reported.choices)
+    blocking_processes = find_blocking_suspensions(facts)
+    yield from cluster_warnings.describe_suspensions(blocking_processes)
     yield from _find_blocked_launches(facts, halts_since)
     for member in (member for member in facts.members if member.id in facts.instances_without_logs):
         fix = (
-            f"`aws ec2 get-console-output --latest --instance-id {member.id}` shows its boot: the subnets may lack a way to AWS "
+            f"{console.advise_reading_console(member.id)}: the subnets may lack a way to AWS "
             "(endpoints, NAT or http_proxy), or the image may not know a setting"
         )
         problem = f"{member.id} has sent no log message since its launch"
@@ -199,16 +216,16 @@ def find_rollout_blockers(
     leader = derive_ensemble_metrics(facts)
     if leader.get("DnsFailure", 0) > DNS_FAILURE_GRACE_SECONDS and facts.desired:
         fix = "give the subnets a way to Route 53 (an endpoint, NAT or http_proxy), and let the role change the records"
-        yield ZkbootError(f"the leader cannot update the DNS records: {leader.get('DnsError')}", fix)
-    if not facts.az_rebalance_enabled and ZONE_MAJORITY_MESSAGE in list_unmet_wait_conditions(facts):
-        fix = "apply the Terraform module of this version, with adopting = false; or scale up by one, and back"
-        yield ZkbootError("most voters stay in one zone, because the group's process AZRebalance is suspended", fix)
-    refreshing = any(refresh.status in ACTIVE_REFRESH_STATUSES for refresh in facts.refreshes)
-    if refreshing or leader.get("ZoneMajority") or any(describe_pending_scaling(facts.members, facts.desired)):
+        yield ZkbootError(f"the leader cannot update the DNS records: {summarize_cause(str(leader.get('DnsError')))}", fix)
+    awaits_launch = (
+        facts.is_refreshing or leader.get("ZoneMajority") or any(describe_pending_scaling(facts.members, facts.desired))
+    )
+    # While launches are suspended, a failed launch is old news, and AWS does not try again.
+    if awaits_launch and not any(process.name == "Launch" for process in blocking_processes):
         yield from _find_failed_launches(
             facts, max([since, *(refresh.began for refresh in facts.refreshes)]), refusal_grace_seconds, logs_command
         )
-    if refreshing or any(member.lifecycle != "InService" for member in facts.members):
+    if facts.is_refreshing or any(member.lifecycle != "InService" for member in facts.members):
         return
     if outdated := [member.id for member in facts.members if member.outdated]:
         ended = [
@@ -230,11 +247,30 @@ def find_rollout_blockers(
         )
 
 
+def find_blocking_suspensions(facts: ClusterFacts) -> list[SuspendedProcess]:
+    """Return the suspended processes that a change under way needs."""
+    in_service = [member for member in facts.members if member.lifecycle == "InService"]
+    launching = sum(member.is_launching for member in facts.members)
+    is_crowded = ZONE_MAJORITY_MESSAGE in list_unmet_wait_conditions(facts)
+
+    def is_needed(process: SuspendedProcess) -> bool:
+        is_replacing = facts.is_refreshing and any(member.outdated and member.group == process.group for member in in_service)
+        return {
+            "Launch": len(in_service) + launching < facts.desired or is_replacing or is_crowded,
+            "Terminate": len(in_service) > facts.desired or is_replacing,
+            "InstanceRefresh": is_replacing,
+            "AZRebalance": is_crowded,
+        }.get(process.name, False)
+
+    return list(filter(is_needed, facts.suspended_processes))
+
+
 def _find_blocked_launches(facts: ClusterFacts, since: float) -> Iterator[ZkbootError]:
     """Yield an error for each new instance that was blocked in its last two metrics, if the newer ones are from after `since`."""
-    for member, problem, next_step, serious in find_instance_problems(facts):
+    for problem in find_instance_problems(facts):
+        member = problem.member
         if (
-            not serious
+            not problem.serious
             or not member.metrics
             or member.metrics["Time"] < since
             or facts.seconds_since_launch(member) <= LAUNCH_GRACE_SECONDS
@@ -244,7 +280,7 @@ def _find_blocked_launches(facts: ClusterFacts, since: float) -> Iterator[Zkboot
             fix = "correct the cause, and the instance joins by itself; or apply the former image and settings again"
             if member.metrics.get("RecordUnknown"):
                 fix = "give the subnets a way to S3 (a gateway endpoint, NAT or http_proxy), and let the role read the bucket"
-            yield ZkbootError(problem, f"{fix}; {next_step}")
+            yield ZkbootError(problem.problem, f"{fix}; {problem.next_step}")
 
 
 def _is_in_crash_loop(member: GroupInstance) -> bool:
@@ -267,7 +303,7 @@ def _find_failed_launches(
             problem = f"the canary {new.id} is bad, so no member is replaced: {new.reasons[-1].detail}"
             yield ZkbootError(problem, _format_rollback_advice(instance_logs_command))
         elif _is_in_crash_loop(new):
-            cause = new.reasons[-1].detail
+            cause = summarize_cause(new.reasons[-1].detail)
             problem = f"{new.id} cannot join: {cause}" if cause else f"the server on {new.id} ends soon after each start"
             yield ZkbootError(problem, _format_rollback_advice(f"{instance_logs_command} --unit zookeeper"))
     launches = [

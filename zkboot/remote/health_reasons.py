@@ -1,7 +1,7 @@
 """The reasons why a member is not healthy, or has refused a request. This module does no I/O.
 
-Images up to 0.8.0 give a reason only as text. Only this module matches text, and only the text of those images, which no longer
-changes.
+Images up to 0.8.0 give a reason only as text. Only this module draws conclusions from text, and only from the text of those
+images, which no longer changes.
 """
 
 from collections.abc import Mapping

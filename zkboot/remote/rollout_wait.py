@@ -7,7 +7,7 @@ from zkboot.errors import Halted, UnknownFact
 from zkboot.remote import cluster_health
 from zkboot.remote.cluster_facts import ClusterFacts
 from zkboot.remote.instance_problems import find_problems_not_covered_by
-from zkboot.text import format_duration
+from zkboot.text import escape_unprintable, format_duration
 
 POLL_INTERVAL_SECONDS = 10.0
 CONFIRMING_MESSAGE = "all seems done, and is checked once more"
@@ -26,12 +26,7 @@ def wait_until_settled(gather_facts: Callable[[], ClusterFacts], log: Callable[[
     deadline = time.monotonic() + timeout
     time_limits = (facts.now - FAILED_LAUNCH_LOOKBACK_SECONDS, facts.now, LAUNCH_REFUSAL_GRACE_SECONDS)
     while True:
-        blockers = list(cluster_health.find_rollout_blockers(facts))[:1]
-        causes = ["halted" if isinstance(error, Halted) else error.problem for error in blockers]
-        causes += [problem.problem for problem in find_problems_not_covered_by(facts, blockers)[:MAX_PROBLEMS_SHOWN]]
-        unmet = cluster_health.list_unmet_wait_conditions(facts)
-        pause_note = [str(facts.pause)] if facts.pause and unmet else []
-        remaining = "; ".join([*unmet, *pause_note, *causes]) or CONFIRMING_MESSAGE
+        remaining = describe_what_remains(facts)
         if time.monotonic() >= deadline:
             launching = [member.id for member in facts.members if member.is_launching][:MAX_PROBLEMS_SHOWN]
             logs = [f"`zkboot logs --instance {instance}` shows what {instance} does" for instance in launching]
@@ -53,3 +48,18 @@ def wait_until_settled(gather_facts: Callable[[], ClusterFacts], log: Callable[[
             blocker = next(cluster_health.find_rollout_blockers(facts, *time_limits), None)
             if blocker:
                 raise blocker
+
+
+def describe_what_remains(facts: ClusterFacts) -> str:
+    """Return one line with the causes of a delay, then what is left to do, and then what the new instances are doing."""
+    blockers = list(cluster_health.find_rollout_blockers(facts))[:1]
+    problems = find_problems_not_covered_by(facts, blockers)[:MAX_PROBLEMS_SHOWN]
+    unmet = cluster_health.list_unmet_wait_conditions(facts)
+    parts = [
+        *("halted" if isinstance(error, Halted) else error.problem for error in blockers),
+        *(problem.problem for problem in problems if problem.serious),
+        *unmet,
+        *([str(facts.pause)] if facts.pause and unmet else []),
+        *(problem.problem for problem in problems if not problem.serious),
+    ]
+    return escape_unprintable("; ".join(parts)) or CONFIRMING_MESSAGE

@@ -11,6 +11,7 @@ from zkboot.settings import sasl_properties
 from zkboot.settings.keys import Settings
 from zkboot.zookeeper.config import tls_files
 
+RESTART_ADVICE = "; run `zkboot restart`"  # `status` leaves this advice out while a restart is under way
 SECRET_FAILURE_FILE = "secret-failure"  # in node.run_dir
 
 
@@ -49,7 +50,7 @@ def _detect_unloaded_sasl_users(settings: Settings) -> str:
     with suppress(FileNotFoundError):
         if os.stat(jaas_path).st_mtime_ns > os.stat(f"{settings.node.run_dir}/java.arguments").st_mtime_ns:
             parameter = sasl_properties.build_users_parameter_name(settings.cluster)
-            return f"the parameter {parameter} has changed, and the server still accepts the former users; run `zkboot restart`"
+            return f"the parameter {parameter} has changed, and the server still accepts the former users{RESTART_ADVICE}"
     return ""
 
 

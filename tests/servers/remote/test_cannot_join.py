@@ -6,9 +6,7 @@ One instance of a refresh meets all causes, one after the other, and joins when 
 import base64
 import os
 import re
-import time
 from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -18,9 +16,8 @@ from moto.ec2.responses import EC2Response
 
 from tests.lab.errors import NotPossibleHere
 from tests.lab.faults import Environ, Fault, deny, drop_connection
-from tests.lab.group import TIMEOUT_SECONDS, Group
+from tests.lab.group import Group
 from tests.lab.iam import ApiCall
-from tests.lab.isolation import BLACKHOLE_RULE, run_ip_commands
 from tests.lab.journal import Journald
 from tests.lab.laptop import CLUSTER, LOG_GROUP, SsmAgents, open_stack_region, run_zkboot_cli, ship_metrics_to_log_group
 from tests.lab.machines import Machine
@@ -28,9 +25,10 @@ from tests.lab.network import Namespaces
 from tests.lab.scenario_helpers import newest_machine
 from tests.lab.schema import parse_and_validate
 from tests.lab.settings import NO_STREAM, SMALL_JVM_FLAGS
+from tests.lab.status_checks import closed_ports, wait_for_status
 from zkboot.remote import cluster_facts, cluster_health, instance_problems
 from zkboot.settings.keys import Aws, Node, Settings
-from zkboot.zookeeper.process.join_diagnostics import NodeJoinDiagnostics
+from zkboot.zookeeper.protocol.join_diagnostics import NodeJoinDiagnostics
 
 pytestmark = pytest.mark.slow
 TIMING = {"recover_interval": 2, "start_limit": 16, "turn_pause": 1, "bootstrap_timeout": 1800}
@@ -72,26 +70,6 @@ def show_boot_log_on_console(machine: Machine, monkeypatch: pytest.MonkeyPatch) 
         return ActionResult({"InstanceId": machine.instance_id, "Output": base64.b64encode(output.encode()).decode()})
 
     monkeypatch.setattr(EC2Response, "get_console_output", console)
-
-
-def run_ip(machine: Machine, *commands: str) -> None:
-    run_ip_commands(*commands, prefix=machine.network.typed(int(machine.shell_environment()["ZKBOOT_LAB_INIT"]), ()))
-
-
-@contextmanager
-def closed_ports(machine: Machine, *ports: int) -> Iterator[None]:
-    """Drop the machine's packets to these ports without an answer, as a security group does."""
-    run_ip(machine, *(f"rule add ipproto tcp dport {port} {BLACKHOLE_RULE}" for port in ports))
-    yield
-    run_ip(machine, *(f"rule delete ipproto tcp dport {port} {BLACKHOLE_RULE}" for port in ports))
-
-
-def wait_for_status(pattern: str) -> None:
-    """Wait until the output of `status` matches. Each look costs a dozen calls, so this looks less often than `wait_until`."""
-    end = time.monotonic() + TIMEOUT_SECONDS
-    while not re.search(pattern, (shown := run_zkboot_cli("status")).out):
-        assert time.monotonic() < end, f"`status` does not say {pattern}:\n{shown.out}{shown.err}"
-        time.sleep(1)
 
 
 def expect_cause(zk: Group, new: Machine, cause: str) -> None:
@@ -136,23 +114,22 @@ def test_each_cause_is_named_wherever_the_operator_looks(zk: Group, tmp_path: Pa
     show_boot_log_on_console(new, monkeypatch)
 
     # Without a route to CloudWatch Logs too, only the console tells. A viewer may not read it.
-    wait_for_status(rf"{new.instance_id} is not in service, .* its console ends with: .*s3:GetObject on .*\ndegraded: ")
+    wait_for_status(rf"{new.instance_id} is not in service, .* its console ends with: the AWS service s3 does not .*\ndegraded: ")
     assert "its console ends with" in run_zkboot_cli("plan").err
     with region.signed_in("viewer"):
         status = run_zkboot_cli("status")
     assert status.code == 3 and "the cause is unknown, because its console cannot be read (ec2:GetConsoleOutput" in status.out
     (tmp_path / "later").symlink_to(tmp_path / "first")
-    expect_cause(zk, new, r"s3:GetObject on \S+record.json: .*check name resolution, routes")
+    expect_cause(zk, new, "s3:GetObject.*check name resolution, routes")
 
     no_s3.end()
     expect_cause(zk, new, "the instance role needs the permission ec2:DescribeInstances")
 
-    run_ip(new, "link add name void type bridge", "link set void arp off up", "route add default dev void table 1")
     with closed_ports(new, 2181):
-        zk.wait_until(lambda: new.said("no quorum seen, .*ec2:DescribeInstances"), "it sees no member")
+        zk.wait_until(lambda: new.said("waiting: it is unknown .*ec2:DescribeInstances"), "it sees no member")
         no_permission.end()
         expect_cause(zk, new, rf"no member answers this node at port 2181 \({old.address}\)")
-    expect_cause(zk, new, "ssm:GetParameter on .*check name resolution, routes")
+    expect_cause(zk, new, "ssm:GetParameter.*check name resolution, routes")
 
     no_ssm.end()
     expect_cause(zk, new, f"the parameter {SASL['Name']} is missing")

@@ -11,7 +11,7 @@ from zkboot.cli.command_hints import HintRewriter
 from zkboot.errors import UnknownFact, UsageError, ZkbootError
 from zkboot.model import GenerationState, Report, ReportedState, RollingRestart
 from zkboot.remote import cluster_health, health_reasons, member_selection, rollout_wait
-from zkboot.remote.cluster_facts import ClusterFacts, GroupInstance, InstanceRefresh, ScalingActivity
+from zkboot.remote.cluster_facts import ClusterFacts, GroupInstance, InstanceRefresh, ScalingActivity, SuspendedProcess
 
 FOLLOWS = {"Time": 950, "Quorum": 1, "Znodes": 5, "Decision": "healthy"}
 LEADS = FOLLOWS | {"Voters": 3, "Tolerance": 1}
@@ -46,12 +46,38 @@ OLD_CRASHES = {"Reason": "waiting: the server has ended soon after each of its l
 CROWDED = cluster(LEADS | {"ZoneMajority": 1}, FOLLOWS, FOLLOWS)
 NO_CAPACITY = ScalingActivity("Launching a new EC2 instance", "Failed", "no capacity", 900)
 NAMELESS = LEADS | {"DnsFailure": 181, "DnsError": "denied"}
+MISSES_3 = {"ClosedPorts": {"i-3": [2888, 3888]}}
+GIVEN_UP = (SuspendedProcess("zkboot-orders", "Launch", "Administrative suspension"),)
 # The facts, the health, what a wait is for, and the obstacle.
 CASES = {
     "well": (WELL, "healthy", "", ""),
+    "closed ports": (
+        cluster(LEADS | MISSES_3, FOLLOWS | MISSES_3, FOLLOWS),
+        "degraded",
+        "i-1, i-2 cannot connect to i-3 at ports",
+        "",
+    ),
+    "closed ports and no leader": (cluster({}, ALONE | MISSES_3, ALONE), "down", "i-2 cannot connect to i-3", ""),
+    "closed ports of a former member": (cluster(LEADS | {"ClosedPorts": {"i-9": [1]}}, FOLLOWS, FOLLOWS), "healthy", "", ""),
+    "malformed findings": (
+        cluster(LEADS | {"ClosedPorts": {"i-2": 5}, "Notices": 1, "NotInDns": 1}, FOLLOWS, FOLLOWS),
+        "healthy",
+        "",
+        "",
+    ),
+    "not in DNS": (cluster(LEADS | {"NotInDns": ["i-3"]}, FOLLOWS, FOLLOWS), "degraded", "the DNS name lacks i-3", ""),
+    "lost ACLs": (cluster(LEADS, FOLLOWS, FOLLOWS | {"Notices": {"LostAcls": "words"}}), "degraded", "on i-3, words", ""),
+    "another notice": (cluster(LEADS, FOLLOWS, FOLLOWS | {"Notices": {"CopyAhead": "words"}}), "healthy", "", ""),
+    "a confirmed restore": (WELL._replace(commands_in_preparation=("restore on i-2",)), "degraded", "restore on i-2", ""),
+    "a suspension that holds nothing up": (WELL._replace(suspended_processes=GIVEN_UP), "healthy", "", ""),
     "two voters in one zone": (CROWDED, "healthy", "in one zone", ""),
     "the third zone is full": (CROWDED._replace(activities=(NO_CAPACITY,)), "healthy", "in one zone", "no capacity"),
-    "no rebalancing": (CROWDED._replace(az_rebalance_enabled=False), "healthy", "in one zone", "AZRebalance is suspended"),
+    "no rebalancing": (
+        CROWDED._replace(suspended_processes=(SuspendedProcess("g", "AZRebalance"),)),
+        "healthy",
+        "in one zone",
+        "AZRebalance is suspended",
+    ),
     "Route 53 has just failed": (cluster(NAMELESS | {"DnsFailure": 1}, FOLLOWS, FOLLOWS), "healthy", "DNS records", ""),
     "Route 53 stays away": (cluster(NAMELESS, FOLLOWS, FOLLOWS), "healthy", "DNS records", "DNS records: denied"),
     "no fresh metrics": (cluster({}, {}, {}), "unknown", "unknown", ""),
@@ -76,7 +102,7 @@ CASES = {
     ),
     "restoring": (
         WELL._replace(record=RECORD._replace(state=GenerationState.RESTORING)),
-        "healthy",
+        "degraded",
         "restoring generation 2",
         "",
     ),
@@ -204,3 +230,41 @@ def test_work_goes_to_a_living_follower_and_a_reseed_to_the_newest_data() -> Non
         member_selection.find_instance_with_newest_data(cluster(HALTS, HALTS, HALTS), {})
     with pytest.raises(UsageError, match="choose one of: i-1, i-2, i-3"):
         member_selection.find_member_by_id_prefix(WELL, "i-")
+
+
+def test_neither_a_voter_that_cannot_be_reached_nor_a_spare_may_fail() -> None:
+    facts = cluster(LEADS, FOLLOWS | MISSES_3, FOLLOWS)
+    spare = GroupInstance("i-4", "a", "InService", metrics=FOLLOWS | {"Role": "observer"})
+    assert remote_status_output.format_status_text(facts._replace(members=(*facts.members, spare))).endswith("0 more may fail")
+
+
+@pytest.mark.parametrize("desired", [3, 5])
+def test_a_suspended_process_is_named_with_its_command_instead_of_an_old_refusal(desired: int) -> None:
+    facts = WELL._replace(desired=desired, suspended_processes=GIVEN_UP, activities=(NO_CAPACITY,))
+    shown = remote_status_output.format_status_text(facts)
+    assert shown.count("Launch is suspended (Administrative suspension)") == 1 and "tries again" not in shown
+    assert "`aws autoscaling resume-processes --auto-scaling-group-name zkboot-orders --scaling-processes Launch`" in shown
+    assert [error.exit_code for error in cluster_health.find_rollout_blockers(facts)] == ([1] if desired == 5 else [])
+
+
+@pytest.mark.parametrize("quorum", [{}, {"Quorum": 1}], ids=["0.11.0", ""])
+def test_a_blocked_leader_serves_and_a_shared_cause_is_named_once(quorum: dict[str, int]) -> None:
+    denied = {"AuthProblem": 1, "AuthError": "the cause"}
+    blocked = denied | {"Code": "blocked", "Detail": "the cause"}
+    leader = {name: value for name, value in LEADS.items() if name != "Quorum"} | quorum
+    facts = cluster(leader | blocked, FOLLOWS | blocked, FOLLOWS | denied)
+    for shown in (remote_status_output.format_status_text(facts), rollout_wait.describe_what_remains(facts)):
+        assert "i-1 serves, but zkboot on it is blocked: the cause" in shown and shown.count("the cause") == 1
+    assert cluster_health.assess_cluster_health(facts).exit_code == 3 and cluster_health.list_unmet_wait_conditions(facts)
+
+
+def test_a_restart_is_advised_only_if_none_is_under_way() -> None:
+    former_users = FOLLOWS | {"AuthProblem": 1, "AuthError": "it accepts the former users; run `zkboot restart`"}
+    forgotten = cluster(LEADS, FOLLOWS, former_users)
+    assert "run `zkboot restart`" in rollout_wait.describe_what_remains(forgotten)
+    for facts in (
+        forgotten._replace(record=RECORD._replace(restart=RollingRestart(("i-3",)))),
+        forgotten._replace(record_written_at=960),
+        cluster(LEADS, FOLLOWS, former_users, outdated=True)._replace(refreshes=REFRESHING.refreshes),
+    ):
+        assert rollout_wait.describe_what_remains(facts).endswith("it accepts the former users")

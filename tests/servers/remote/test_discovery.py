@@ -7,10 +7,12 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.lab.laptop import CLUSTER, StackRegion, open_stack_region, run_zkboot_cli
+from tests.lab.laptop import CLUSTER, LOG_GROUP, StackRegion, open_stack_region, run_zkboot_cli
 from tests.lab.region import BUCKET
 from tests.lab.schema import parse_and_validate
-from zkboot.remote import cluster_facts, discovery, rollout_wait
+from zkboot.aws.cloudwatch_logs import LogGroup
+from zkboot.remote import cluster_facts, discovery, recovery_facts, rollout_wait
+from zkboot.remote.request import Request
 
 
 @pytest.fixture(scope="module")
@@ -46,6 +48,39 @@ def test_a_launch_that_aws_refuses_ends_the_wait(region: StackRegion, monkeypatc
     monkeypatch.setattr(rollout_wait, "LAUNCH_REFUSAL_GRACE_SECONDS", 0)
     typed = run_zkboot_cli("status", "--wait", "--timeout", "1m")
     assert typed.code == 1 and "AWS refuses to launch an instance: " in typed.err and "capacity" in typed.err
+
+
+def test_suspended_launches_end_the_wait_with_the_command_that_resumes_them(region: StackRegion) -> None:
+    aws = discovery.build_aws_settings(None)
+    group = discovery.find_auto_scaling_groups(aws, CLUSTER)[0][CLUSTER][0]["AutoScalingGroupName"]
+    region.client("autoscaling").suspend_processes(AutoScalingGroupName=group, ScalingProcesses=["Launch"])
+    typed = run_zkboot_cli("status", "--wait", "--timeout", "1m")
+    region.client("autoscaling").resume_processes(AutoScalingGroupName=group, ScalingProcesses=["Launch"])
+    assert typed.code == 1 and f"resume-processes --auto-scaling-group-name {group} --scaling-processes Launch`" in typed.err
+
+
+def test_a_confirmed_restore_is_under_way_until_it_writes_the_record_or_fails(region: StackRegion) -> None:
+    now, stream = time.time(), {"logGroupName": LOG_GROUP, "logStreamName": "i-1/zkboot-request-1"}
+    request = Request("", 0, 1, ["restore", "--replace-live"])
+
+    def log(message: str) -> None:
+        region.client("logs").put_log_events(**stream, logEvents=[{"timestamp": int(now * 1000), "message": message}])
+
+    def under_way(record_written_at: float = 0.0) -> list[str]:
+        logs = LogGroup(discovery.build_aws_settings(None), LOG_GROUP)
+        return list(recovery_facts.find_commands_in_preparation(logs, {"i-1"}, record_written_at, now))
+
+    region.client("logs").create_log_stream(**stream)
+    log(request.log_heading)
+    assert under_way() == []
+    log(request._replace(plan="agreed").log_heading)
+    assert under_way() == ["restore on i-1"] and under_way(record_written_at=now + 1) == []
+    log("zkboot: nothing was done")
+    assert under_way() == []
+
+
+def test_an_instance_without_logs_leads_to_its_console(region: StackRegion) -> None:
+    assert "get-console-output --latest --output text --instance-id i-723d`" in run_zkboot_cli("logs", "--instance", "i-723d").err
 
 
 def test_many_clusters_need_the_calls_of_one_and_old_metrics_are_unknown(region: StackRegion) -> None:

@@ -18,6 +18,7 @@ from zkboot import versioned_json
 from zkboot.errors import StaleState, UnknownFact, ZkbootError
 from zkboot.model import ClusterIdentity, Configuration, Reconfiguration
 from zkboot.node_protocols import ConfigurationAndIdentity
+from zkboot.policy.conflicts import describe_copied_identity
 from zkboot.zookeeper.config import dynamic_config
 
 if TYPE_CHECKING:
@@ -122,10 +123,7 @@ class Session:
             stored_body, stat = self.await_result(self.client.get_async(IDENTITY_ZNODE))
         stored_identity = parse_identity(stored_body)
         if stored_identity.cluster_id not in (identity.cluster_id, former_identity.cluster_id if former_identity else ""):
-            raise ZkbootError(
-                f"the ensemble at {self._address} is cluster {stored_identity.cluster_id}, "
-                f"this node's data cluster {identity.cluster_id}: stop one of them"
-            )
+            raise ZkbootError(describe_copied_identity(stored_identity.cluster_id))
         if stored_identity.generation > identity.generation:
             raise StaleState(
                 f"the ensemble at {self._address} is of generation {stored_identity.generation}, above {identity.generation}"

@@ -21,10 +21,12 @@ from zkboot.zookeeper.config import dynamic_config, tls_files
 from zkboot.zookeeper.protocol import four_letter_words
 from zkboot.zxids import epoch_of
 
-PROBE_ZNODE = b"/zkboot/none"
+IDENTITY_ZNODE = b"/zkboot"
+PROBE_ZNODE = IDENTITY_ZNODE + b"/none"
 CONNECT_REQUEST = struct.pack(">iqiqi16s?", 0, 0, 30_000, 0, 16, b"", False)  # a new session of 30 s
 WRITE_REQUEST = struct.pack(f">iii{len(PROBE_ZNODE)}sii", 1, 5, len(PROBE_ZNODE), PROBE_ZNODE, 0, -1)  # setData
-READ_REQUEST = struct.pack(f">iii{len(PROBE_ZNODE)}s?", 2, 3, len(PROBE_ZNODE), PROBE_ZNODE, False)  # exists
+READ_REQUEST = struct.pack(f">iii{len(IDENTITY_ZNODE)}s?", 2, 3, len(IDENTITY_ZNODE), IDENTITY_ZNODE, False)  # exists
+MZXID_SLICE = slice(24, 32)  # in the answer to `exists`; the answer ends before it if the znode is missing
 CLOSE_REQUEST = struct.pack(">ii", 3, -11)
 XID_SLICE = slice(4)  # a request and its answer begin with the same number
 PROGRESS_METRICS = "updatelatency", "sync_processor_queue_flush_time_ms"  # summaries in `mntr`
@@ -37,6 +39,7 @@ class _SessionResult(NamedTuple):
 
     write_seconds: float | None  # until the write was answered; None if it was not answered in time
     read_skipped: bool
+    identity_zxid: int | None  # see `ProbeResult`
 
 
 def probe_member(settings: Settings, address: str) -> ProbeResult | None:
@@ -137,6 +140,7 @@ def _probe_once(settings: Settings, address: str) -> ProbeResult | None:
         election_port_closed,
         namespace_count,
         skips_reads=session.read_skipped,
+        identity_zxid=session.identity_zxid,
     )
 
 
@@ -147,6 +151,7 @@ def _run_probe_session(settings: Settings, endpoint: four_letter_words.Endpoint)
     deadline = start_time + min(settings.timing.client_timeout / 3, MAX_PROBE_SECONDS)
     seconds = None
     read_skipped = False
+    identity_zxid = None
     tls_context = None
     tls_state = tls_files.read_state(conf_dir) if settings.zookeeper.tls == "required" else None
     if tls_state and tls_state.level is TlsStage.TLS_ONLY and tls_state.ends > time.time():
@@ -168,11 +173,11 @@ def _run_probe_session(settings: Settings, endpoint: four_letter_words.Endpoint)
         with suppress(OSError):
             # A server answers the requests of a session in their order, however slow it is. So if it answers the close request
             # first, the read is stuck in the server. A leader can get into that state through a malformed request.
-            read_skipped = (
-                _send_and_receive_first(connection, deadline, READ_REQUEST, CLOSE_REQUEST)[XID_SLICE] == CLOSE_REQUEST[XID_SLICE]
-            )
+            answer = _send_and_receive_first(connection, deadline, READ_REQUEST, CLOSE_REQUEST)
+            read_skipped = answer[XID_SLICE] == CLOSE_REQUEST[XID_SLICE]
+            identity_zxid = None if read_skipped else int.from_bytes(answer[MZXID_SLICE])
             _receive_response(connection)  # to hang up before the last answer would cause a warning in the server's log
-    return _SessionResult(seconds, read_skipped)
+    return _SessionResult(seconds, read_skipped, identity_zxid)
 
 
 def _send_and_receive_first(connection: socket.socket, deadline: float, *requests: bytes) -> bytes:

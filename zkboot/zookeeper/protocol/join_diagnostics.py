@@ -2,16 +2,17 @@
 
 import os
 import re
-import socket
 import subprocess
+from collections.abc import Collection, Mapping
 
+from zkboot.model import Configuration
 from zkboot.node_protocols import JoinDiagnostics
 from zkboot.settings import redaction
 from zkboot.settings.keys import Settings
 from zkboot.text import escape_unprintable
 from zkboot.zookeeper.process.systemd_service import ZOOKEEPER_UNIT
+from zkboot.zookeeper.protocol import port_probe
 
-CONNECT_TIMEOUT_SECONDS = 2.0  # Linux sends a lost SYN again after one second
 JOURNALCTL_TIMEOUT_SECONDS = 10.0
 SEARCHED_LOG_LINES = 200
 SEARCHED_LOG_BYTES = 32 << 10
@@ -26,19 +27,33 @@ class NodeJoinDiagnostics(JoinDiagnostics):
 
     def __init__(self, settings: Settings) -> None:
         self._node = settings.node
+        self._ask_timeout = settings.timing.ask_timeout
+
+    def find_closed_ports(
+        self, configuration: Configuration, server_ids: Collection[int], own_address: str
+    ) -> Mapping[int, tuple[int, ...]] | None:
+        try:
+            return port_probe.find_closed_ports(configuration, server_ids, own_address, self._ask_timeout)
+        except OSError:
+            return None
 
     def try_connect(self, address: str, port: int) -> OSError | None:
         try:
-            socket.create_connection((address, port), CONNECT_TIMEOUT_SECONDS).close()
+            return port_probe.try_connect_all([(address, port)])[address, port]
         except OSError as error:
             return error
-        return None
+
+    def has_logged_missing_acl(self) -> bool:
+        return "Failed to fetch acls" in self._read_end_of_log()
 
     def read_server_errors(self) -> list[str]:
+        return extract_last_errors(self._read_end_of_log())
+
+    def _read_end_of_log(self) -> str:
         try:
-            return extract_last_errors(self._read_journal() if self._node.service == "systemd" else self._read_log_file())
+            return self._read_journal() if self._node.service == "systemd" else self._read_log_file()
         except (OSError, subprocess.SubprocessError):
-            return []
+            return ""
 
     def _read_journal(self) -> str:
         """Return the server's last lines in the journal. With `--unit`, they would include systemd's notices about the unit."""

@@ -1,0 +1,36 @@
+"""A cause in `status` begins with what is wrong, and is short. The errors are zkboot's real ones."""
+
+import pytest
+from botocore.exceptions import ClientError, ConnectTimeoutError
+
+from zkboot.aws import operator_mode
+from zkboot.aws.session import translate_aws_errors
+from zkboot.errors import UnknownFact
+from zkboot.remote.causes import MAX_CAUSE_CHARACTERS, summarize_cause
+
+DENIED = ClientError({"Error": {"Code": "AccessDenied", "Message": f"User: arn:aws:sts::{'1' * 300} is not authorized"}}, "")
+NO_ROUTE = ConnectTimeoutError(endpoint_url="https://s3", error="(<AWSHTTPConnection(host='s3') at 0x7f6d379cafd0>, 'timed out')")
+MESSAGES = (
+    "{}",
+    "waiting: no quorum seen, and it is unknown what the record says ({}); `zkboot status` shows all members",
+    "2026-11-22T10:31:02Z gave up after 1800 s: it is unknown what the record says ({}) (for 30 s)",
+)
+
+
+@pytest.mark.parametrize("action", ["s3:GetObject", "ssm:GetParameter", "ec2:DescribeInstances"])
+@pytest.mark.parametrize(
+    ("error", "beginning"), [(DENIED, "the instance role needs the permission"), (NO_ROUTE, "the AWS service")]
+)
+def test_a_failed_call_has_one_short_cause_in_every_message(action, error, beginning, monkeypatch):
+    monkeypatch.setattr(operator_mode, "is_active", lambda: False)
+    with pytest.raises(UnknownFact) as failure, translate_aws_errors(action, "s3://bucket/control/orders/record.json"):
+        raise error
+    (cause,) = {summarize_cause(message.format(failure.value)) for message in MESSAGES}
+    assert cause.startswith(beginning) and action in cause and len(cause) <= 200 and "0x" not in cause
+
+
+def test_a_long_message_keeps_its_beginning_its_end_and_its_commands():
+    message = f"its server has ended: {'a warning | ' * 80}OutOfMemoryError"
+    cause = summarize_cause(message)
+    assert cause.startswith("its server has ended") and cause.endswith("OutOfMemoryError") and len(cause) <= MAX_CAUSE_CHARACTERS
+    assert "`zkboot reseed`" in summarize_cause(f"{message}; `zkboot reseed`; {message}")

@@ -1,0 +1,133 @@
+"""The conclusions from closed ports between members: how many voters may fail, and whether a new member may go into service.
+
+A follower needs only its own connection to the leader. So an ensemble can serve for months although its members could not elect
+the next leader. Each voter therefore probes the ports of all other members, and states the result in its report.
+"""
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from itertools import combinations
+from typing import NamedTuple
+
+from zkboot.model import Action, Decision, ReasonCode, Server, Unknown
+from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.row_helpers import condition_has_lasted, make_decision
+from zkboot.policy.terms import CONDITION_WAITING, failure_tolerance
+
+CLOSED_PORTS_ADVICE = "see docs/troubleshooting.md#members-cannot-connect"
+
+
+class BrokenLink(NamedTuple):
+    """The instance `source` cannot connect to these ports of the instance `target`."""
+
+    source: str
+    target: str
+    ports: tuple[int, ...]
+
+
+def list_broken_links(closed_ports: Mapping[str, Mapping[str, Sequence[int]]], targets: Collection[str]) -> list[BrokenLink]:
+    """Return the broken links to these instances. `closed_ports` is keyed by the source, and then by the target."""
+    return sorted(
+        BrokenLink(source, target, tuple(ports))
+        for source, findings in closed_ports.items()
+        for target, ports in findings.items()
+        if ports and target in targets
+    )
+
+
+def describe_broken_links(links: Iterable[BrokenLink]) -> list[str]:
+    """Return one sentence for all sources that miss the same ports of a target."""
+    sources: dict[tuple[str, tuple[int, ...]], list[str]] = {}
+    for link in links:
+        sources.setdefault((link.target, link.ports), []).append(link.source)
+    return [f"{', '.join(ids)} cannot connect to {target} at {format_ports(ports)}" for (target, ports), ids in sources.items()]
+
+
+def format_ports(ports: Sequence[int]) -> str:
+    return f"{'port' if len(ports) == 1 else 'ports'} {', '.join(map(str, ports))}"
+
+
+def count_fully_connected(voters: Collection[str], links: Iterable[BrokenLink]) -> int:
+    """Return the size of the largest set of these voters in which each can connect to each other."""
+    pairs = [{link.source, link.target} for link in links if link.source in voters and link.target in voters]
+    suspects = set[str]().union(*pairs)
+    return next(
+        len(voters) - count
+        for count in range(len(suspects) + 1)
+        for left_out in combinations(suspects, count)
+        if all(pair.intersection(left_out) for pair in pairs)
+    )
+
+
+# --- on a node
+
+
+def list_other_instances(view: ClusterView, servers: Iterable[Server]) -> dict[str, int]:
+    """Return the ids of these servers by instance id, without this node and without terminated instances."""
+    instances = {view.instance_id_of(server): server.id for server in servers if not view.server_is_terminated(server)}
+    return {
+        instance: server_id
+        for instance, server_id in instances.items()
+        if instance and instance != view.observation.me.instance_id
+    }
+
+
+def _collect_reported_ports(view: ClusterView) -> dict[str, Mapping[str, Sequence[int]]]:
+    """Return what each serving voter has reported. A voter with an older zkboot probes nothing, and is left out."""
+    reports = (view.reports.get(view.instance_id_of(voter) or "") for voter in view.serving_voters)
+    return {report.instance_id: report.closed_ports for report in reports if report and report.closed_ports is not None}
+
+
+def find_broken_links(view: ClusterView) -> list[BrokenLink]:
+    """Return the broken links between the members of a serving quorum, by the reports that this cycle has read."""
+    if view.quorum is None:
+        return []
+    members = {view.observation.me.instance_id, *list_other_instances(view, view.quorum.configuration.servers)}
+    return list_broken_links(_collect_reported_ports(view), members)
+
+
+def count_connected_voters(view: ClusterView) -> int:
+    """Return how many voters serve and can elect each other."""
+    voters = [view.instance_id_of(voter) or voter.address for voter in view.serving_voters]
+    return count_fully_connected(voters, find_broken_links(view))
+
+
+def count_tolerated_failures(view: ClusterView) -> int:
+    """Return how many more voters may fail, so that the rest can still elect a leader."""
+    assert view.quorum is not None
+    return max(failure_tolerance(count_connected_voters(view), len(view.quorum.configuration.voters)), 0)
+
+
+def wait_until_ports_are_reached(view: ClusterView) -> Decision | None:
+    """Return the wait that keeps this new member out of service, or None if the other voters have reached its ports.
+
+    Only voters that serve and are in service count, because the new member may be the replacement of any other. For the same
+    reason, a voter whose zkboot stays silent is not awaited for long, if another voter has reached the ports.
+    """
+    assert view.group is not None
+    if isinstance(view.observation.reports, Unknown):
+        return _wait_as_blocked(f"it is unknown whether the voters reach this node's ports ({view.observation.reports.why})")
+    own_id = view.observation.me.instance_id
+    in_service = {instance.id for instance in view.group.instances.values() if instance.lifecycle == "InService"}
+    reported = {source: findings for source, findings in _collect_reported_ports(view).items() if source in in_service}
+    if links := list_broken_links(reported, {own_id}):
+        return _wait_as_blocked("; ".join([*describe_broken_links(links), CLOSED_PORTS_ADVICE]))
+    silent = sorted(source for source, findings in reported.items() if own_id not in findings)
+    if not silent:
+        return None
+    if not condition_has_lasted(view, CONDITION_WAITING, 2 * view.observation.limits.start):
+        return make_decision(Action.WAIT, f"waiting: the other voters test the ports of server {view.own_server_id}")
+    if len(silent) < len(reported):
+        return None
+    return _wait_as_blocked(f"no voter has reached this node's ports (awaited: {', '.join(silent)}); {CLOSED_PORTS_ADVICE}")
+
+
+def _wait_as_blocked(cause: str) -> Decision:
+    return make_decision(Action.WAIT, f"waiting: {cause}")._replace(code=ReasonCode.BLOCKED, detail=cause)
+
+
+def list_instances_missing_in_dns(view: ClusterView) -> list[str]:
+    """Return the members that this leader leaves out of the DNS name because they do not answer it."""
+    if view.quorum is None or not view.is_leader or not view.observation.limits.dns_drain_seconds:
+        return []
+    silent = (server for server in view.quorum.configuration.servers if server.id not in view.quorum.serving)
+    return sorted(list_other_instances(view, (server for server in silent if not view.server_is_terminating(server))))

@@ -1,0 +1,114 @@
+"""The faults of a cluster that may serve all the same: closed ports, gaps in DNS, notices, secrets and suspended processes.
+
+Any program on an instance can write metrics, so a field of an unexpected type is ignored. This module does no I/O.
+"""
+
+from collections.abc import Container, Iterable, Iterator
+from typing import Any
+
+from zkboot.errors import ZkbootError
+from zkboot.monitoring.notices import DEGRADING_NOTICES
+from zkboot.policy import connectivity
+from zkboot.remote.causes import summarize_cause
+from zkboot.remote.cluster_facts import ClusterFacts, GroupInstance, SuspendedProcess
+from zkboot.tls.auth_problems import RESTART_ADVICE
+
+EFFECT_BY_SUSPENDED_PROCESS = {
+    "Launch": "no instance is launched",
+    "Terminate": "no instance is terminated",
+    "HealthCheck": "no dead member is replaced",
+    "ReplaceUnhealthy": "no dead member is replaced",
+    "AZRebalance": "the members are not spread over the zones",
+    "InstanceRefresh": "no rolling replacement goes on",
+    "AddToLoadBalancer": "a load balancer gets no new member",
+}
+
+
+def _get_mapping(member: GroupInstance, field: str) -> dict[str, Any]:
+    value = member.metrics.get(field)
+    return value if isinstance(value, dict) else {}
+
+
+def find_broken_links(facts: ClusterFacts) -> list[connectivity.BrokenLink]:
+    """Return the broken links to the instances that send metrics."""
+    closed_ports = {
+        member.id: {
+            target: ports
+            for target, ports in _get_mapping(member, "ClosedPorts").items()
+            if isinstance(ports, list) and all(isinstance(port, int) for port in ports)
+        }
+        for member in facts.members
+    }
+    return connectivity.list_broken_links(closed_ports, {member.id for member in facts.members if member.metrics})
+
+
+def describe_degrading_faults(facts: ClusterFacts) -> list[str]:
+    """Describe the faults with which a cluster is not healthy, although all members serve."""
+    # A new instance names the links to itself, as the cause for which it is not in service.
+    launching = {member.id for member in facts.members if member.is_launching and member.serves}
+    links = (link for link in find_broken_links(facts) if link.target not in launching)
+    faults = [f"{text}; {connectivity.CLOSED_PORTS_ADVICE}" for text in connectivity.describe_broken_links(links)]
+    return [*faults, *_describe_dns_gaps(facts), *describe_notices(facts, degrading=True)]
+
+
+def _describe_dns_gaps(facts: ClusterFacts) -> Iterator[str]:
+    missing = facts.leader_metrics.get("NotInDns")
+    for member in facts.members:
+        if isinstance(missing, list) and member.id in missing and member.serves:
+            yield f"the DNS name lacks {member.id}, which serves, but did not answer the leader's last check"
+
+
+def describe_notices(facts: ClusterFacts, degrading: bool) -> list[str]:
+    return _merge_equal_texts(
+        (member.id, str(text))
+        for member in facts.members
+        for notice, text in _get_mapping(member, "Notices").items()
+        if (notice in DEGRADING_NOTICES) == degrading
+    )
+
+
+def describe_auth_problems(facts: ClusterFacts, named_causes: Container[str] = ()) -> list[str]:
+    """Describe why revoked access may still work, or why logins fail, unless the cause is among `named_causes`."""
+    problems = []
+    for member in (member for member in facts.members if member.metrics.get("AuthProblem")):
+        problem = summarize_cause(str(member.metrics.get("AuthError") or "a secret cannot be used"))
+        if problem not in named_causes:
+            problems.append((member.id, problem.removesuffix(RESTART_ADVICE) if _may_be_restarting(member, facts) else problem))
+    return _merge_equal_texts(problems)
+
+
+def _may_be_restarting(member: GroupInstance, facts: ClusterFacts) -> bool:
+    """Whether the member is due for a restart or a replacement, or may have restarted since it sent its metrics."""
+    return bool(
+        member.id in facts.instances_to_restart
+        or facts.tls_stages_left
+        or (member.outdated and facts.is_refreshing)
+        or member.lifecycle.startswith("Terminat")
+        or member.metrics.get("RestartDue")
+        or member.metrics["Time"] < facts.record_written_at
+    )
+
+
+def _merge_equal_texts(texts: Iterable[tuple[str, str]]) -> list[str]:
+    """Return one sentence for all instances that have the same text."""
+    instances: dict[str, list[str]] = {}
+    for instance_id, text in texts:
+        instances.setdefault(text, []).append(instance_id)
+    return [f"on {', '.join(ids)}, {text}" for text, ids in instances.items()]
+
+
+def describe_suspensions(processes: Iterable[SuspendedProcess]) -> Iterator[ZkbootError]:
+    """Yield one error for each group, with the command that resumes its processes."""
+    by_group: dict[str, list[SuspendedProcess]] = {}
+    for process in sorted(processes):
+        by_group.setdefault(process.group, []).append(process)
+    for group, suspended in by_group.items():
+        names = [process.name for process in suspended]
+        effects = dict.fromkeys(effect for name, effect in EFFECT_BY_SUSPENDED_PROCESS.items() if name in names)
+        subject = f"process {names[0]} is" if len(names) == 1 else f"processes {', '.join(names)} are"
+        problem = f"Auto Scaling's {subject} suspended" + (f" ({suspended[0].reason})" if suspended[0].reason else "")
+        command = f"aws autoscaling resume-processes --auto-scaling-group-name {group} --scaling-processes {' '.join(names)}"
+        yield ZkbootError(
+            problem + (f", so {', and '.join(list(effects)[:2])}" if effects else ""),
+            f"unless you are adopting an ensemble or have stopped its instances, run `{command}`",
+        )

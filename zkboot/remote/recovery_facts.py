@@ -1,0 +1,44 @@
+"""The facts around a restore that neither the cluster record nor the members' metrics have yet."""
+
+import re
+from collections.abc import Container, Iterator
+
+from zkboot.aws import backup_locations
+from zkboot.aws.cloudwatch_logs import LogGroup
+from zkboot.backup.catalogue import has_all_acknowledged_writes
+from zkboot.remote.command_progress import REQUEST_UNIT_PREFIX
+from zkboot.settings.keys import Settings
+
+PREPARATION_SECONDS = 600.0  # a command that was killed logs no end, so a command counts only this long
+# See `Request.log_heading`. Without the flag, a command never replaces an ensemble that serves.
+CONFIRMED_COMMAND_PATTERN = re.compile(r"confirmed: zkboot (?=.*--replace-live).*?\b(restore|reseed|create)\b")
+
+
+def find_commands_in_preparation(
+    logs: LogGroup, instances: Container[str], record_written_at: float, now: float
+) -> Iterator[str]:
+    """Describe the confirmed commands that have neither written the cluster record nor failed. Raises UnknownFact.
+
+    A restore verifies its backup first, and the ensemble serves meanwhile.
+    """
+    since_ms = int(max(record_written_at, now - PREPARATION_SECONDS) * 1000)
+    for event in logs.read_events(since_ms, None, "", filter_pattern='"confirmed: zkboot"'):
+        instance, _, unit = event.stream.partition("/")
+        command = CONFIRMED_COMMAND_PATTERN.match(event.message)
+        if command and unit.startswith(REQUEST_UNIT_PREFIX) and instance in instances:
+            later_events = logs.read_events(event.timestamp_ms, None, event.stream)
+            if not any(later.message.startswith("zkboot: ") for later in later_events):
+                yield f"{command[1]} on {instance}"
+
+
+def read_newest_backup_age(settings: Settings, cluster_id: str) -> float | None:
+    """Return the age of the cluster's newest verified backup in seconds, or None if there is none. Raises UnknownFact.
+
+    A new member learns that age only some minutes after its boot.
+    """
+    repository = backup_locations.open_cluster_buckets(settings).primary
+    backups = repository.list_backups()
+    for entry, manifest in repository.iter_undamaged_backups(backups, cluster_id, lambda entry: entry.is_restorable):
+        if has_all_acknowledged_writes(entry, manifest):
+            return max(backups.listed_at - entry.complete_as_of, 0.0)
+    return None
