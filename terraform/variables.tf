@@ -162,6 +162,13 @@ variable "adopting" {
   }
 }
 
+variable "recovering_state" {
+  description = "Set this while you import a running cluster into a new Terraform state (docs/lost-terraform-state.md). Without it, the module refuses a state that does not know the cluster's existing Auto Scaling group."
+  type        = bool
+  default     = false
+  nullable    = false
+}
+
 # Instances
 
 variable "instance_type" {
