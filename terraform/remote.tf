@@ -30,8 +30,14 @@ resource "aws_ssm_document" "commands" {
 
 locals {
   # Each role has the statements of those before it, too.
-  roles           = ["viewer", "operator", "rescuer"]
-  role_statements = [for role in local.roles : jsondecode(templatefile("${path.module}/policies/${role}.json.tftpl", local.policy_words)).Statement]
+  roles = ["viewer", "operator", "rescuer"]
+  # The statements' names are left out, because a managed policy may have only 6,144 characters.
+  role_statements = [
+    for role in local.roles : [
+      for statement in jsondecode(templatefile("${path.module}/policies/${role}.json.tftpl", local.policy_words)).Statement :
+      { for key, value in statement : key => value if key != "Sid" }
+    ]
+  ]
 
   role_policies = {
     for index, role in local.roles : role => jsonencode({

@@ -41,7 +41,9 @@ ZKBOOT_COMMAND_PATTERN = re.compile(
     r"(?=` on (?P<on>i-[0-9a-f]+)|` (?P<where>t?here)\b|)"
 )
 # The rest of the line is a message of the matched instance.
-QUOTED_INSTANCE_PATTERN = re.compile(r"(?:^|[;:] )(i-[0-9a-f]+)(?: cannot join| does not serve)?: ")
+QUOTED_INSTANCE_PATTERN = re.compile(
+    r"(?:^|[;:] )(i-[0-9a-f]+)(?: cannot join| does not serve| serves, but zkboot on it is blocked)?: "
+)
 INSTANCE_ID_PATTERN = re.compile(r"\bi-[0-9a-f]+\b")
 AWS_COMMAND_PATTERN = re.compile(r"\baws (?:ec2|autoscaling|ssm|s3api) [a-z-]+(?![a-z-]| --region)")
 JSON_MESSAGE_KEYS = ("message", "error", "next_step")  # the other keys hold data, which must not be rewritten

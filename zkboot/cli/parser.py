@@ -30,6 +30,7 @@ from zkboot.cli.command import Command, HelpGroup, SsmDocument, command, option
 from zkboot.cli.command_hints import make_hint_rewriter
 from zkboot.cli.command_support import format_error_line
 from zkboot.cli.completion import render_completion_script
+from zkboot.cli.memory_limit import limit_memory
 from zkboot.errors import EXIT_DONE, EXIT_FAILED, EndedBySignal, UsageError, ZkbootError
 from zkboot.loop import cycle_log
 from zkboot.settings import redaction
@@ -94,7 +95,13 @@ COMMANDS = {value.name: value for module in COMMAND_MODULES for value in vars(mo
 
 def run_command_line(argv: list[str]) -> int:
     """Parse a command line, execute it, and return the exit code."""
-    return run_with_error_handling(lambda: _dispatch_command(parse_command_line(argv), argv), argv)
+
+    def run() -> int:
+        options = parse_command_line(argv)
+        with limit_memory(options):
+            return _dispatch_command(options, argv)
+
+    return run_with_error_handling(run, argv)
 
 
 def run_with_error_handling(work: Callable[[], int], argv: list[str]) -> int:
