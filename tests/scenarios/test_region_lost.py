@@ -91,7 +91,7 @@ def test_a_rehearsal_the_real_day_and_the_move_back(region: laptop.StackRegion) 
         (printed,) = re.findall("`(.*?)`", new.living[0].said("halted: "))
         assert printed == f"zkboot restore --from {IN_VAULT} --of {old_id}"
         asked = type_at_terminal(f"{printed} --replace-live --cluster zk --region {VAULT_REGION}", "rehearsal\nno\n", code=2)
-        assert "What is this restore for?" in asked and "This is a rehearsal" in asked
+        assert "What is this restore for?" in asked and "This is a rehearsal" in asked and "--confirm zk --rehearsal" in asked
         write(new, "new", 3, VAULT_BUCKET)
         old.living[0].power_on()
         scale_to_zero(new)

@@ -19,8 +19,8 @@ MEMBER, FORMER_MEMBER, STRANGER = "10.0.0.1", "10.0.0.2", "10.1.0.1"
     ("marker", "addresses", "outcome"),
     [
         ("none", {STRANGER}, "written"),
-        ("moved", {STRANGER}, "another cluster is the active one"),
-        ("moved", {MEMBER, STRANGER}, "another cluster is the active one"),  # both VPCs may have the same address range
+        ("moved", {STRANGER}, "stay as they are"),
+        ("moved", {MEMBER, STRANGER}, "stay as they are"),  # both VPCs may have the same address range
         ("moved", {FORMER_MEMBER}, "written"),
         ("moved", set(), "written"),
         ("unknown", {FORMER_MEMBER}, "written"),

@@ -12,11 +12,13 @@ from tests.unit.regions import OWN, Away, Site, make_copy_bucket, marked, ran, s
 from tests.unit.streams import START_TIME
 from zkboot.backup import moved_marker
 from zkboot.backup.moved_marker import MovedMarker, MoveReason
-from zkboot.cli import backup_selection, cluster_move, parser, recovery_prompt, restore_command
+from zkboot.cli import backup_selection, cluster_move, parser, recovery_prompt, request_sender, restore_command
 from zkboot.errors import EndedBySignal, UsageError
 from zkboot.host.clock import SystemClock
-from zkboot.model import ClusterIdentity
-from zkboot.operator import forced_recovery
+from zkboot.model import ClusterIdentity, ClusterRecord, GenerationState
+from zkboot.operator import forced_recovery, preconditions
+from zkboot.remote import member_selection, run_command
+from zkboot.remote.request import QUESTION_PREFIX, CommandResult
 from zkboot.restore import active_cluster
 
 COPIES = f"s3://copies/{BACKUPS_PREFIX}"
@@ -155,3 +157,29 @@ def test_no_rehearsal_begins_without_its_marker(stack: Stack) -> None:
 def test_a_move_back_without_the_check_says_so(stack: Stack, capsys: pytest.CaptureFixture[str]) -> None:
     moved_marker.write_marker(make_repository(stack.copies), "new", MovedMarker("c", 1))
     assert stack.type("--clients-stay-here", "--dry-run") == 0 and "Without --planned-move" in capsys.readouterr().out
+
+
+def test_a_refused_rehearsal_leaves_no_marker(stack: Stack) -> None:
+    scope: Any = None
+    record = ClusterRecord(1, "", "new", scope, 3, GenerationState.CREATED, "", True, (3,), 0, {})
+    stack.patch.setattr(cluster_move, "plan_cycle", lambda *_: SimpleNamespace(observation=SimpleNamespace(record=record)))
+    stack.patch.setattr(preconditions, "explain_why_ensemble_may_serve", lambda *_: "the ensemble serves")
+    assert stack.type("--rehearsal", *CONFIRM) == 1 and not marked(stack.copies)
+
+
+def test_ctrl_c_on_the_operators_machine_names_the_way_to_cancel(stack: Stack) -> None:
+    def answer(settings: Any, document: str, instance: str, request: Any, log: Any) -> CommandResult:
+        if request.plan:
+            raise EndedBySignal(2)
+        return CommandResult(0, "", QUESTION_PREFIX + '{"effect": "stops every member", "plan": "digest"}')
+
+    facts = SimpleNamespace(now=0.0, failed_calls=(), record=stack.record)
+    stack.patch.setattr(request_sender, "load_command_settings", lambda options: stack.settings)
+    stack.patch.setattr(request_sender, "gather_facts_for_command", lambda *_, **__: facts)
+    stack.patch.setattr(member_selection, "rank_members_for_command", lambda facts: [SimpleNamespace(id="i-1", metrics={})])
+    stack.patch.setattr(run_command, "fetch_caller_arn", lambda settings: "")
+    stack.patch.setattr(run_command, "send_request_and_wait", answer)
+    options = parser.parse_command_line(["restore", *CONFIRM])
+    with pytest.raises(EndedBySignal) as ended:
+        request_sender.run_command_on_member(options, ["restore"], options.definition.on_member)
+    assert "`zkboot restore --abort` cancels it" in ended.value.remaining_work

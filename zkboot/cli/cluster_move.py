@@ -127,8 +127,7 @@ def _find_competitor(restore_plan: RestorePlan, own_id: str, settings: Settings)
 def _ask_for_purpose(options: Namespace, effect: str) -> None:
     operator = getattr(options, "operator", None)
     if operator is None:
-        options.rehearsal = restore_purpose.ask_for_purpose(effect) == "--rehearsal"
-        options.clients_stay_here = not options.rehearsal
+        restore_purpose.ask_for_purpose(options, effect)
     elif operator.agreed:
         # An older zkboot on the operator's machine has taken the question for a confirmation.
         raise UsageError(restore_purpose.PURPOSE_MISSING, restore_purpose.PURPOSE_ADVICE)
@@ -171,11 +170,12 @@ def mark_rehearsal_before_restore(
 
 
 def refuse_accidental_restore(options: Namespace, node_world: World, settings: Settings) -> None:
-    """Refuse a restore that may be a repetition only to add `--clients-stay-here`.
+    """Refuse a restore with a purpose, and without `--replace-live`, if the ensemble serves.
 
-    It would discard all writes since the first.
+    A repetition only to add `--clients-stay-here` would discard all writes since the first restore. A rehearsal would change this
+    cluster's marker before it is refused.
     """
-    if not options.clients_stay_here or options.replace_live or options.dry_run:
+    if not (options.clients_stay_here or options.rehearsal) or options.replace_live or options.dry_run:
         return
     observation = plan_cycle(node_world, settings).observation
     if (
@@ -188,6 +188,11 @@ def refuse_accidental_restore(options: Namespace, node_world: World, settings: S
     serving = preconditions.explain_why_ensemble_may_serve(observation, observation.record)
     if serving and active_cluster.is_stated_rehearsal(open_backup_buckets(settings), observation.record.cluster_id):
         raise CommandRefused(f"{serving}: nothing was done", "that is a rehearsal; to replace its data, add --replace-live")
+    if serving and options.rehearsal:
+        raise CommandRefused(
+            f"{serving}: nothing was done",
+            "that is no rehearsal, so check --region. Only to replace its data, add --replace-live",
+        )
     if serving:
         raise CommandRefused(
             f"{serving}: nothing was done",

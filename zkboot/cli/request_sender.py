@@ -78,14 +78,15 @@ def run_command_on_member(options: Namespace, argv: list[str], member_execution:
     try:
         member, (exit_code, question) = _try_members_in_order(members, run_on, member_execution.document is SsmDocument.LOOK, log)
         if question and question.plan == restore_purpose.PURPOSE_QUESTION:
-            argv.append(restore_purpose.ask_for_purpose(escape_unprintable(question.effect)))
+            argv.append(restore_purpose.ask_for_purpose(options, escape_unprintable(question.effect)))
             exit_code, question = run_on(member)
         if question is None:
             return exit_code
         effect = f"on {member.id} {question.effect}"
         if options.confirm or not sys.stdin.isatty():
             log(f"`zkboot {options.command}` {effect}")
-        confirm_with_cluster_name(options, settings, effect)
+        with restore_purpose.keep_rehearsal_in_advice(options):
+            confirm_with_cluster_name(options, settings, effect)
         with _add_cancel_advice_to_signal(options) if facts.record else nullcontext():
             return run_on(member, question.plan, question.before)[0]
     except RequestUndeliverable as error:

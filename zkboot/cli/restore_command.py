@@ -99,7 +99,7 @@ def restore(options: Namespace) -> int:
     written stay if the command stops. A second run continues the first. The exit code is 1 if a restored znode is a container
     now, or has another TTL, so that the server will delete it.
     """
-    from zkboot.cli import cluster_move, recovery_prompt
+    from zkboot.cli import cluster_move, recovery_prompt, restore_purpose
     from zkboot.loop.cycle import run_cycle
     from zkboot.restore import planning
     from zkboot.restore.restore_point_parser import parse_restore_point
@@ -138,13 +138,9 @@ def restore(options: Namespace) -> int:
         make_logger(options)(f"without --dry-run, this command {effect}")
         return EXIT_DONE
     pinned_zxid = None if options.name else restore_plan.last_zxid  # a backup's name fixes the restore point already
-    confirm_with_cluster_name(
-        options,
-        settings,
-        effect,
-        f"{restore_plan.manifest.cluster_id} {restore_plan.last_zxid} {restore_plan.last_stop_proved}",
-        pinned_zxid,
-    )
+    essentials = f"{restore_plan.manifest.cluster_id} {restore_plan.last_zxid} {restore_plan.last_stop_proved}"
+    with restore_purpose.keep_rehearsal_in_advice(options):
+        confirm_with_cluster_name(options, settings, effect, essentials, pinned_zxid)
 
     def restore_and_settle(node_world: "World", own_settings: Settings, log: "CycleLogger") -> int:
         mark_rehearsal = partial(cluster_move.mark_rehearsal_before_restore, options, repository, own_settings, restore_plan)

@@ -5,7 +5,7 @@ from zkboot.policy.cluster_view import ClusterView
 from zkboot.record import store as records
 from zkboot.world import World
 
-DNS_LEFT_ALONE_SUFFIX = "; the DNS records stay as they are, because another cluster is the active one"
+DNS_LEFT_ALONE_SUFFIX = "; the DNS records stay as they are while this cluster is marked as inactive"
 
 
 def records_belong_to_other_cluster(world: World, view: ClusterView) -> bool:
