@@ -17,7 +17,7 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, T
 
 from tests.lab import interrupts
 from tests.lab.isolation import clear_aws_environment, isolate
-from tests.tools.bench import backups, busy, ensembles, felt, half_dead, large, machine, month, tls, tuned
+from tests.tools.bench import aged, backups, busy, ensembles, felt, half_dead, large, machine, memory, month, tls, tuned
 from tests.tools.bench.figures import Figure, Figures, as_json, heading, row
 from tests.tools.bench.scale import scale
 from tests.tools.bench.silent import silent
@@ -62,6 +62,8 @@ MEASUREMENTS = {
     "shutdown": Measurement("the time to the last report of one member (root)", large.shutdown, 1, ("znodes", "logs"), samples=1),
     "stream": Measurement("what writers feel of the stream", felt.stream, 1),
     "busy": Measurement("a million znodes at 5,000 transactions a second: restore, show, history", busy.busy, 4),
+    "aged": Measurement("show and the plan of a restore, on a bucket of 60 days and of one day", aged.aged, 6),
+    "memory": Measurement("each command's memory on the largest tree, against its limit", memory.memory, 6, samples=1),
     "tls": Measurement("what TLS costs: starts, writes, reads, connections, memory", tls.tls, 2),
     "tuned": Measurement("zkboot's defaults and ZooKeeper's own, under load (9 GB of memory)", tuned.tuned, 4, ("znodes",)),
     "month": Measurement("the calls to AWS of an idle ensemble in a month", month.month, 5),
