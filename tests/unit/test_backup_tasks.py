@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from tests.lab.stream import BACKUPS_PREFIX
+from tests.lab.stream import BACKUPS_PREFIX, STREAMS_PREFIX
 from tests.lab.zk_data import write_epochs, write_snapshot
 from tests.unit import jute
 from tests.unit.backups import make_quorum
@@ -20,7 +20,9 @@ from zkboot.errors import DamagedData, UnknownFact
 from zkboot.loop import quorum_discovery
 from zkboot.model import ClusterIdentity, ClusterScope, LocalNode, Mode, ProbeResult, QuarantineEntry, Quorum
 from zkboot.settings.keys import Aws, Backup, Node, Settings
+from zkboot.stream import segments
 from zkboot.stream.buckets import BackupBuckets
+from zkboot.stream.replay import DamagedStream
 from zkboot.upkeep import backup_copies, lease, prune, schedule, tasks
 from zkboot.upkeep.node_facts import data_belongs_to_cluster
 from zkboot.zookeeper.data.generation_file import GenerationFile
@@ -156,6 +158,15 @@ def test_only_a_new_backup_ends_a_gap_in_the_stream(member: Member, task: Any) -
     assert member.run(task, DAY) == [0] and member.known_gap
     member.write()
     assert member.run(task, DAY) == [0, 1] and member.known_gap == ""
+
+
+def test_a_damaged_segment_makes_a_backup_due_although_only_sessions_followed_the_last_one(member: Member) -> None:
+    member.run(tasks.run_manual_backup)
+    jute.write_log(member.folder, E1 + 1, jute.open_session(9))
+    member.bucket.put(key := segments.build_segment_key(STREAMS_PREFIX, OWN, E1, E1 + 1, 1), b"damaged")
+    assert member.run(tasks.run_manual_backup) == [0]
+    DamagedStream("", [key]).mark_segments_damaged(member.buckets.primary)
+    assert member.run(tasks.run_scheduled_backup, schedule.URGENT_BACKUP_INTERVAL_SECONDS) == [0, 1]
 
 
 def test_a_backup_that_is_due_by_time_is_not_one_for_a_long_stream(member: Member, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -12,8 +12,7 @@ from zkboot.backup.repository import BackupRepository
 from zkboot.errors import DamagedData
 from zkboot.stream import point_in_time
 from zkboot.zookeeper.file_formats import data_files, log_blocks
-from zkboot.zookeeper.file_formats.transactions import decode_effect
-from zkboot.zookeeper.file_formats.znode_tree import Subtree, SubtreeDepth, Znode, parent_path
+from zkboot.zookeeper.file_formats.znode_tree import Subtree, SubtreeDepth, Znode
 
 
 def read_znodes_at(
@@ -25,21 +24,6 @@ def read_znodes_at(
         for record in block.find_records_containing(tree.relevant_byte_patterns):
             tree.apply_transaction(record, "the stream")
     return tree.znodes
-
-
-def with_latest_child_counters(chain: point_in_time.RestoreChain, tree: dict[str, Znode], path: str) -> dict[str, Znode]:
-    """Return the subtree at `path`, with each znode's child counter raised to the highest value after the chain's end.
-
-    ZooKeeper numbers sequential znodes by that counter, and clients may have seen the later numbers.
-    """
-    tree = dict(tree)
-    for block in read_later_blocks(chain):
-        for record in block.find_records_containing([path.encode()]):
-            for change in decode_effect(record, "the stream").changes:
-                parent = parent_path(change.path)
-                if change.is_create and parent in tree and change.version > tree[parent].stat.children_ever_created:
-                    tree[parent] = tree[parent]._replace(stat=tree[parent].stat._replace(children_ever_created=change.version))
-    return tree
 
 
 def read_later_blocks(chain: point_in_time.RestoreChain) -> Iterator[log_blocks.LogBlock]:

@@ -111,15 +111,14 @@ def test_null_data_of_a_snapshot_stays_null(kept: Kept) -> None:
     )
 
 
-def test_numbers_that_were_drawn_after_the_moment_count_too(kept: Kept) -> None:
+def test_the_transactions_after_a_restore_point_are_read_to_the_end(kept: Kept) -> None:
     found = search.find_restore_chain(
         make_repository(kept.bucket),
         restore_point_parser.parse_inclusive_restore_point(hex(kept.second.last)),
         IDENTITY.cluster_id,
     )
-    then, (_, end) = past_znodes.read_znodes_at(make_repository(kept.bucket), found, ROOT), kept.end[ROOT]
-    later = past_znodes.with_latest_child_counters(found, then, ROOT)
-    assert then[ROOT].stat.children_ever_created < later[ROOT].stat.children_ever_created == (end.cversion + end.numChildren) // 2
+    later = [record.zxid for block in past_znodes.read_later_blocks(found) for record in block.iter_records()]
+    assert later == list(range(kept.second.last + 1, kept.last + 2))
 
 
 def test_any_transaction(kept: Kept) -> None:
