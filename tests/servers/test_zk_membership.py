@@ -269,7 +269,7 @@ def test_the_identity_is_world_readable_and_the_super_users_to_write_and_never_g
         )
         with pytest.raises(StaleState, match="generation 2"):
             one.server.write_identity_znode(one.address, PASSWORD, IDENTITY)
-        with pytest.raises(ZkbootError, match=r"c0ffee.*another"):
+        with pytest.raises(ZkbootError, match="/zkboot names cluster c0ffee"):
             one.server.write_identity_znode(one.address, PASSWORD, ClusterIdentity("another", 9))
         with client(one.address, TIMEOUT_SECONDS) as anyone:
             assert b"c0ffee" in anyone.get("/zkboot")[0]

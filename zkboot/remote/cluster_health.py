@@ -71,7 +71,7 @@ def classify_health(metrics: Mapping[str, Any], desired: int, serving: int) -> H
     if not {"Quorum", "Tolerance", "Voters"} <= metrics.keys():
         return Health.UNKNOWN
     all_serve = metrics["Tolerance"] >= (metrics["Voters"] - 1) // 2 and serving >= desired
-    return Health.HEALTHY if all_serve else Health.DEGRADED
+    return Health.HEALTHY if all_serve and not metrics.get("LostAcls") else Health.DEGRADED
 
 
 def assess_cluster_health(facts: ClusterFacts) -> Health:

@@ -22,8 +22,9 @@ STATISTIC_BY_METRIC = {
     "Voters": "Maximum",
     "Halted": "Maximum",
     "BackupAge": "Minimum",
+    "RestartDue": "Maximum",
+    "LostAcls": "Maximum",
 }
-STATISTIC_BY_METRIC |= {"RestartDue": "Maximum"}
 MAX_QUERIES_PER_CALL = 500  # in one GetMetricData
 
 
@@ -70,7 +71,7 @@ def list_region_clusters(aws: Aws) -> tuple[list[ClusterSummary], list[str]]:
 def _fetch_fresh_metrics(aws: Aws, names: list[str], now: float) -> dict[str, dict[str, float]]:
     """Return the newest value of each fresh metric, for each cluster.
 
-    The newest minute may still lack the values of some members. So a halt also counts from the minute before.
+    The newest minute may still lack the values of some members. So a halt and lost ACLs also count from the minute before.
     """
     metrics_by_query_id = {f"m{number}": pair for number, pair in enumerate(product(names, STATISTIC_BY_METRIC))}
     queries = []
@@ -88,5 +89,5 @@ def _fetch_fresh_metrics(aws: Aws, names: list[str], now: float) -> dict[str, di
             )
             for result in pages.search("MetricDataResults[?Values]"):
                 name, metric = metrics_by_query_id[result["Id"]]
-                values[name].setdefault(metric, max(result["Values"][: 2 if metric == "Halted" else 1]))
+                values[name].setdefault(metric, max(result["Values"][: 2 if metric in ("Halted", "LostAcls") else 1]))
     return values

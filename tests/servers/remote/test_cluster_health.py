@@ -268,3 +268,7 @@ def test_a_restart_is_advised_only_if_none_is_under_way() -> None:
         cluster(LEADS, FOLLOWS, former_users, outdated=True)._replace(refreshes=REFRESHING.refreshes),
     ):
         assert rollout_wait.describe_what_remains(facts).endswith("it accepts the former users")
+
+
+def test_the_list_of_clusters_knows_lost_acls_from_the_metric_alone() -> None:
+    assert cluster_health.classify_health(LEADS | {"LostAcls": 1}, 3, 3) == "degraded"
