@@ -12,13 +12,29 @@ locals {
   bucket_name = terraform_data.bucket.input.name
 }
 
+# This uses var.cluster, because terraform_data.cluster depends on it.
+data "aws_autoscaling_groups" "same_name" {
+  names = ["zkboot-${var.cluster}"]
+}
+
 # Everything but the bucket depends on this resource. So `terraform destroy -target=terraform_data.cluster` removes the ensemble, and
 # leaves the backups with all their protection.
 resource "terraform_data" "cluster" {
   input = var.cluster
+  # Changes are ignored, so this tells whether the group existed before this state did. Such a state would overwrite the running
+  # cluster's alarms and dashboard, and a destroy would then delete them.
+  triggers_replace = length(data.aws_autoscaling_groups.same_name.arns) > 0 && !var.recovering_state ? "another state" : null
 
   lifecycle {
-    ignore_changes = [input]
+    ignore_changes = [input, triggers_replace]
+
+    postcondition {
+      condition = self.triggers_replace == null
+      error_message = join("", [
+        "The cluster ${var.cluster} exists already in this account and region, but this Terraform state does not know it. Check the backend ",
+        "and the workspace, or choose another name for a new cluster. If the state is lost, follow docs/lost-terraform-state.md.",
+      ])
+    }
   }
 }
 

@@ -1,0 +1,85 @@
+"""The steps of docs/lost-terraform-state.md, with the real provider in an emulated account."""
+
+import json
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET
+from tests.lab.manual import code_blocks
+from tests.lab.programs import require_program, run_program
+from tests.lab.terraform import CHECKOUT, MODULE_DIR, Stack, hcl_resources
+from tests.terraform.account import Account, open_account
+
+PAGE = (CHECKOUT / "docs/lost-terraform-state.md").read_text()
+SCRIPT = MODULE_DIR / "recover_state.py"
+APPLY = ("apply", "-auto-approve")
+MODULE = "# more of the module"
+OPTIONS = {"zone_id = aws_route53_zone.first.zone_id": "create_zone = true", MODULE: 'alarms = { emails = ["ops@example.com"] }'}
+
+
+def read_ids(account: Account) -> dict[str, str]:
+    """Return the ids of the module's resources in AWS, by address. Terraform invents the id of an attachment."""
+    (module,) = json.loads(account.output("show", "-json"))["values"]["root_module"]["child_modules"]
+    return {
+        resource["address"]: f"{resource['values']['id']} {resource['values'].get('latest_version')}"
+        for resource in module["resources"]
+        if resource["mode"] == "managed" and resource["type"] not in ("terraform_data", "aws_autoscaling_attachment")
+    }
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(1200)
+def test_an_empty_state_is_refused_and_the_page_rebuilds_it(stack: Stack, tmp_path: Path) -> None:
+    require_program("aws")
+    (folder := tmp_path / "orders").mkdir()
+    with open_account(folder, "terraform", stack) as account:
+        account.use_module()
+        account.edit(OPTIONS)
+        account.destroys(*APPLY)
+        ids = read_ids(account)
+        account.output("state", "rm", "module.zookeeper")
+
+        refusal = " ".join(account.run(*APPLY).stderr.split())
+        assert code_blocks(PAGE, "text")[0].strip() in refusal
+        assert "module.zookeeper" not in account.output("state", "list")
+
+        account.edit(OPTIONS, {MODULE: code_blocks(PAGE, "hcl")[0]})
+        environment = account.environment | {"AWS_ACCESS_KEY_ID": ADMIN_KEY, "AWS_SECRET_ACCESS_KEY": ADMIN_SECRET}
+        for block in code_blocks(PAGE, "sh"):
+            done = run_program("bash", "-eo", "pipefail", "-c", block, cwd=folder, env=environment)
+            print(done.stdout)
+            assert done.returncode == 0, done.stdout[-3000:]
+        assert read_ids(account) == ids
+        account.edit(OPTIONS)
+        assert account.destroys("plan", "-refresh=false") == []
+
+
+def test_the_script_knows_each_type_of_resource_in_the_module() -> None:
+    types = {address.partition(".")[0] for address in hcl_resources() if not address.startswith("aws_s3_bucket")}
+    assert {kind for kind in types if f'"{kind}"' not in SCRIPT.read_text()} == set()
+
+
+def planned(address: str, *actions: str, **after: Any) -> dict[str, Any]:
+    kind, name = address.split(".")
+    change = {"actions": actions, "before": {"latest_version": 1}, "after": after}
+    return {"address": address, "mode": "managed", "type": kind, "name": name, "change": change}
+
+
+@pytest.mark.parametrize(
+    ("change", "code", "words"),
+    [
+        (planned("aws_lb.clients", "delete", "create"), 1, "aws_lb.clients would be destroyed"),
+        (planned("aws_route53_zone.own", "create"), 1, "would be created, not imported"),
+        (planned("aws_launch_template.this", "update", image_id="ami-2"), 1, "replaces all members: image_id"),
+        (planned("aws_launch_template.this", "update", latest_version=1), 0, "destroys nothing"),
+    ],
+)
+def test_the_check_refuses_a_plan_that_does_harm(change: dict[str, Any], code: int, words: str) -> None:
+    changes = [planned("terraform_data.ports", "create"), planned("aws_security_group.members", "no-op"), change]
+    plan = json.dumps({"resource_changes": changes})
+    done = subprocess.run([sys.executable, SCRIPT, "check"], input=plan, capture_output=True, text=True, check=False)
+    assert done.returncode == code and words in done.stdout + done.stderr
