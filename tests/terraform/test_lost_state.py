@@ -1,4 +1,4 @@
-"""The steps of docs/lost-terraform-state.md, with the real provider in an emulated account."""
+"""The steps of docs/lost-terraform-state.md, and the module's step of docs/downgrade.md, in an emulated account."""
 
 import json
 import subprocess
@@ -16,6 +16,7 @@ from tests.terraform.account import Account, open_account
 
 PAGE = (CHECKOUT / "docs/lost-terraform-state.md").read_text()
 SCRIPT = MODULE_DIR / "recover_state.py"
+FORMER_RELEASE = "84c5f9ce"  # 0.11.0
 APPLY = ("apply", "-auto-approve")
 MODULE = "# more of the module"
 OPTIONS = {"zone_id = aws_route53_zone.first.zone_id": "create_zone = true", MODULE: 'alarms = { emails = ["ops@example.com"] }'}
@@ -33,7 +34,7 @@ def read_ids(account: Account) -> dict[str, str]:
 
 @pytest.mark.slow
 @pytest.mark.timeout(1200)
-def test_an_empty_state_is_refused_and_the_page_rebuilds_it(stack: Stack, tmp_path: Path) -> None:
+def test_an_empty_state_is_refused_and_rebuilt_and_the_former_module_takes_it_over(stack: Stack, tmp_path: Path) -> None:
     require_program("aws")
     (folder := tmp_path / "orders").mkdir()
     with open_account(folder, "terraform", stack) as account:
@@ -56,6 +57,11 @@ def test_an_empty_state_is_refused_and_the_page_rebuilds_it(stack: Stack, tmp_pa
         assert read_ids(account) == ids
         account.edit(OPTIONS)
         assert account.destroys("plan", "-refresh=false") == []
+
+        account.use_module(FORMER_RELEASE)
+        account.edit(OPTIONS)
+        assert [address for address in account.destroys(*APPLY) if "metric_alarm" not in address] == []
+        assert read_ids(account).items() <= ids.items()
 
 
 def test_the_script_knows_each_type_of_resource_in_the_module() -> None:

@@ -1,4 +1,4 @@
-"""Servers with a wrong tree, and the steps of "A drill failed, or a tree differs" in docs/backup-and-recovery.md."""
+"""Servers with a wrong tree, and the steps of "A drill failed, or a tree differs" in docs/diverged-data.md."""
 
 import json
 import re

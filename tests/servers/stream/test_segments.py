@@ -117,7 +117,7 @@ def test_a_merge_that_is_killed_at_any_step_loses_nothing(sent: Sent, monkeypatc
 
 
 def test_a_server_reads_them_without_zkboot(sent: Sent, tmp_path: Path) -> None:
-    """As docs/backup-and-recovery.md says: a backup, and then the segments of one server."""
+    """As docs/leaving-zkboot.md says: a backup, and then the segments of one server."""
     (archive,) = (key for key in sent.bucket.objects if key.endswith(TARBALL_SUFFIX))
     backup = catalogue.load_manifest(
         sent.bucket, BACKUPS_PREFIX, archive.removeprefix(BACKUPS_PREFIX).removesuffix(TARBALL_SUFFIX)

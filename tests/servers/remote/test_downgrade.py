@@ -1,0 +1,47 @@
+"""The steps of docs/downgrade.md, with the members and the CLI of the former release. tests/terraform has the module's step."""
+
+import shlex
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.lab import laptop
+from tests.lab.machines import CHECKOUT
+from tests.lab.manual import code_lines
+from tests.lab.programs import run_program
+from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, assert_generation_created, assert_no_write_lost, replace_all_machines
+from tests.lab.settings import LONG_TIMEOUTS, deep_merge
+
+FORMER_RELEASE = "84c5f9ce"  # 0.11.0
+SETTINGS = deep_merge(LONG_TIMEOUTS, {"aws": {"log_group": laptop.LOG_GROUP}})
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(900)
+def test_members_and_cli_go_back_while_a_client_writes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    archive = subprocess.run(
+        ["git", "archive", FORMER_RELEASE, "zkboot", "tests"], cwd=CHECKOUT, capture_output=True, check=False
+    )
+    if archive.returncode:
+        pytest.skip(f"SKIPPED, NOT PROVED: this checkout does not have the commit {FORMER_RELEASE}")
+    subprocess.run(["tar", "-x"], cwd=tmp_path, input=archive.stdout, check=True)
+    former_node = ("/usr/bin/env", f"PYTHONPATH={tmp_path}", sys.executable, "-P", "-m", "tests.lab.node")
+    installed = CHECKOUT
+    with laptop.open_stack_region() as region, laptop.ship_metrics_to_log_group(region) as journal:
+        laptop.SsmAgents(region, monkeypatch)
+        zk = region.cluster(3, settings=SETTINGS, environment=lambda index: {"ZKBOOT_LAB_JOURNAL": journal})
+        zk.wait_until(lambda: zk.in_service(3), "it serves", LONG_TIMEOUT_SECONDS)
+        for program, *words in map(shlex.split, code_lines((CHECKOUT / "docs/downgrade.md").read_text(), "sh")):
+            if program == "zkboot":
+                done = run_program(sys.executable, "-m", "zkboot", *words, cwd=installed, timeout=LONG_TIMEOUT_SECONDS)
+                assert done.returncode == 0, (words, done.stdout)
+            elif program == "uv":
+                installed = tmp_path
+            elif "apply" in words and zk.plan.command != former_node:
+                zk.plan = zk.plan._replace(command=former_node)
+                with assert_no_write_lost(zk):
+                    replace_all_machines(zk, SETTINGS)
+        assert (installed, zk.plan.command) == (tmp_path, former_node)
+        assert_generation_created(zk, 1)
