@@ -76,3 +76,13 @@ def test_the_counter_after_an_import(tmp_path: Path, story: str) -> None:
 
 def test_another_cluster_may_have_drawn_numbers_after_its_backup(tmp_path: Path) -> None:
     assert find_counter(tmp_path, [[SKIP, RESTORE_POINT, DELETION]], mode="hot") == 100_007
+
+
+def test_one_branch_is_read_without_its_siblings_but_with_the_counter_of_its_parent(tmp_path: Path) -> None:
+    bucket = MemoryBucket()
+    write_snapshot(tmp_path / "version-2", 0)
+    paths = ["/ids", "/ids/a", "/ids/a/b", "/ids/ab"]
+    jute.write_log(tmp_path / "version-2", 1, *map(jute.create, paths), draw(6))
+    backup = back_up_data_dir(bucket, tmp_path)
+    tree = past_znodes.read_subtree_from_backup(make_repository(bucket), backup, "/ids", branch="/ids/a").znodes
+    assert list(tree) == paths[:3] and tree["/ids"].stat.children_ever_created == 7

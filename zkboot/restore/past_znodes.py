@@ -16,10 +16,14 @@ from zkboot.zookeeper.file_formats.znode_tree import Subtree, SubtreeDepth, Znod
 
 
 def read_znodes_at(
-    repository: BackupRepository, chain: point_in_time.RestoreChain, path: str, depth: SubtreeDepth = SubtreeDepth.ALL
+    repository: BackupRepository,
+    chain: point_in_time.RestoreChain,
+    path: str,
+    depth: SubtreeDepth = SubtreeDepth.ALL,
+    branch: str = "/",
 ) -> dict[str, Znode]:
     """Return the subtree at `path` as it was at the chain's end; {} if it did not exist. Raises DamagedData, UnknownFact."""
-    tree = read_subtree_from_backup(repository, chain.manifest, path, depth)
+    tree = read_subtree_from_backup(repository, chain.manifest, path, depth, branch)
     for block in chain.stream.read_blocks(chain.spans):
         for record in block.find_records_containing(tree.relevant_byte_patterns):
             tree.apply_transaction(record, "the stream")
@@ -39,10 +43,10 @@ def read_later_blocks(chain: point_in_time.RestoreChain) -> Iterator[log_blocks.
 
 
 def read_subtree_from_backup(
-    repository: BackupRepository, manifest: Manifest, path: str, depth: SubtreeDepth = SubtreeDepth.ALL
+    repository: BackupRepository, manifest: Manifest, path: str, depth: SubtreeDepth = SubtreeDepth.ALL, branch: str = "/"
 ) -> Subtree:
     """Return the subtree at `path` as it was at the end of a backup. The stream is not read."""
-    tree = Subtree(path, depth)
+    tree = Subtree(path, depth, branch)
     for block in read_backup_blocks(repository, manifest, tree.load_snapshot):
         for record in block.find_records_containing(tree.relevant_byte_patterns):
             tree.apply_transaction(record, manifest.name)

@@ -43,11 +43,15 @@ def find_later_use(later_blocks: Iterable[LogBlock], tree: ZnodesByPath, top: st
     return later
 
 
-def with_needed_counters(repository: BackupRepository, chain: RestoreChain, tree: ZnodesByPath, top: str) -> dict[str, Znode]:
+def with_needed_counters(
+    repository: BackupRepository, chain: RestoreChain, tree: ZnodesByPath, top: str, branch: str = "/"
+) -> dict[str, Znode]:
     """Return the subtree at `top` with the counters that its restore must reach. Raises UnknownFact."""
     later = find_later_use(past_znodes.read_later_blocks(chain), tree, top)
     # Only a stream that reaches a parent's deletion shows all numbers that were drawn there.
-    counters = _find_counters_unused_since_import(repository, chain, {path: tree[path] for path in later.deleted_paths}, top)
+    counters = _find_counters_unused_since_import(
+        repository, chain, {path: tree[path] for path in later.deleted_paths}, top, branch
+    )
     for path, counter in later.counters.items():
         counters[path] = max(counter, counters.get(path, tree[path].stat.children_ever_created))
     needed = dict(tree)
@@ -57,7 +61,7 @@ def with_needed_counters(repository: BackupRepository, chain: RestoreChain, tree
 
 
 def _find_counters_unused_since_import(
-    repository: BackupRepository, chain: RestoreChain, znodes: ZnodesByPath, top: str
+    repository: BackupRepository, chain: RestoreChain, znodes: ZnodesByPath, top: str, branch: str
 ) -> dict[str, int]:
     """Return the imported counter of each znode whose counter only the restore of that import has raised.
 
@@ -78,7 +82,7 @@ def _find_counters_unused_since_import(
     # Without the import there is no proof, and the counters stay high.
     with suppress(DamagedData):
         if unskipped and (manifest := repository.read_manifest(first.adopted_backup)).mode == IMPORT_MODE:
-            imported = past_znodes.read_subtree_from_backup(repository, manifest, top).znodes
+            imported = past_znodes.read_subtree_from_backup(repository, manifest, top, branch=branch).znodes
             return {
                 path: counter
                 for path, counter in unskipped.items()

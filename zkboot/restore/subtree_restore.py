@@ -95,9 +95,12 @@ class PastSubtree(NamedTuple):
 
 
 def make_past_subtree_reader(
-    world: World, repository: BackupRepository, settings: Settings, before: str
+    world: World, repository: BackupRepository, settings: Settings, before: str, branch: str = "/"
 ) -> Callable[[str], PastSubtree]:
-    """Return a function that reads a subtree as it was before the typed time or zxid. Raises UsageError, ZkbootError."""
+    """Return a function that reads a subtree as it was before the typed time or zxid. Raises UsageError, ZkbootError.
+
+    To save memory, the function keeps only `branch` with its ancestors and descendants.
+    """
     restore_point = restore_point_parser.parse_restore_point(before)
     recorded = records.read_record(world.store, settings.cluster)
     if recorded is None:
@@ -108,8 +111,8 @@ def make_past_subtree_reader(
     read_newest = partial(subtree_caveats.read_newest_subtree, repository, recorded[0].cluster_id)
 
     def read_past(top: str) -> PastSubtree:
-        tree = past_znodes.read_znodes_at(repository, restore_chain, top)
-        tree = subtree_counters.with_needed_counters(repository, restore_chain, tree, top)
+        tree = past_znodes.read_znodes_at(repository, restore_chain, top, branch=branch)
+        tree = subtree_counters.with_needed_counters(repository, restore_chain, tree, top, branch)
         return PastSubtree(
             tree, restore_chain.last_zxid, timestamp, backup_name, restore_chain.gap_reason, read_newest, restore_chain.warning
         )

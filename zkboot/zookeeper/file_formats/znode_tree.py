@@ -130,11 +130,13 @@ def _placeholder_znode(owner: int) -> Znode:
 class Subtree:
     """The znode `path` and the znodes below it. Call `load_snapshot` first, then `apply_transaction` for each later transaction.
 
-    Only transactions that contain one of the `relevant_byte_patterns` can change these znodes.
+    Only transactions that contain one of the `relevant_byte_patterns` can change these znodes. Of the znodes below
+    `path`, only `branch` with its ancestors and descendants is kept.
     """
 
-    def __init__(self, path: str, depth: SubtreeDepth = SubtreeDepth.ALL) -> None:
+    def __init__(self, path: str, depth: SubtreeDepth = SubtreeDepth.ALL, branch: str = "/") -> None:
         self.path = path
+        self._branch_prefix = branch.rstrip("/") + "/"
         self.znodes: dict[str, Znode] = {}
         self._paths_by_owner = defaultdict[int, dict[str, None]](dict)  # by owner: its paths, in order
         self._depth = depth
@@ -164,14 +166,21 @@ class Subtree:
             changes = list(decode_effect(record, log_path).changes)
         else:
             return []
-        changes = [change for change in changes if self._is_tracked(change.path or "/")]
+        applied = []
         for change in changes:
-            self._apply_change(change, header.zxid, header.time_ms)
-        return changes
+            if self._is_tracked(change.path or "/"):
+                self._apply_change(change, header.zxid, header.time_ms)
+                applied.append(change)
+            elif change.is_create and self._depth is SubtreeDepth.ALL:
+                # An ancestor of the branch counts its other children too.
+                self._update_parent_after_create(change.path, header.zxid, change.version)
+        return applied
 
     def _is_tracked(self, path: str) -> bool:
         if path == self.path or self._depth is SubtreeDepth.ZNODE_ONLY:
             return path == self.path
+        if not (path.startswith(self._branch_prefix) or self._branch_prefix.startswith(f"{path}/")):
+            return False
         return path.startswith(self._descendant_prefix) and (
             self._depth is SubtreeDepth.ALL or path.find("/", len(self._descendant_prefix)) < 0
         )
