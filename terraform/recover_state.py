@@ -80,7 +80,7 @@ class Module:
             "aws_lb": self._find_load_balancer,
             "aws_lb_listener": lambda: self._find_listener(values["port"]),
             "aws_lb_target_group": lambda: self._find_target_group(values["name"]),
-            "aws_route53_zone": lambda: self._find_zone(values["name"]),
+            "aws_route53_zone": lambda: self._find_zone(values["name"], values["comment"]),
             "aws_security_group": lambda: self._find_security_group(name),
             "aws_vpc_endpoint": lambda: self._find_endpoint(values["tags"]["Name"]),
             "aws_vpc_security_group_egress_rule": lambda: self._find_rule(name, values, is_egress=True),
@@ -112,10 +112,15 @@ class Module:
         groups = self._ask("elbv2", "describe-target-groups", "--names", name)["TargetGroups"]
         return only([group["TargetGroupArn"] for group in groups])
 
-    def _find_zone(self, name: str) -> str:
-        vpc = "--vpc-id", self._members["vpc_id"], "--vpc-region", self._members["region"]
-        zones = self._ask("route53", "list-hosted-zones-by-vpc", *vpc)["HostedZoneSummaries"]
-        return only([zone["HostedZoneId"] for zone in zones if zone["Name"].rstrip(".") == name])
+    def _find_zone(self, name: str, comment: str) -> str:
+        zones = self._ask("route53", "list-hosted-zones")["HostedZones"]
+        ids = [zone["Id"] for zone in zones if (zone["Name"].rstrip("."), zone["Config"].get("Comment")) == (name, comment)]
+        return only([zone for zone in ids if not self._is_zone_of_another_vpc(zone)]).removeprefix("/hostedzone/")
+
+    def _is_zone_of_another_vpc(self, zone_id: str) -> bool:
+        """A cluster of the same name in another region has a zone of the same name."""
+        vpcs = [vpc["VPCId"] for vpc in self._ask("route53", "get-hosted-zone", "--id", zone_id).get("VPCs", ())]
+        return bool(vpcs) and self._members["vpc_id"] not in vpcs
 
     def _find_security_group(self, resource_name: str) -> str:
         name = self._planned[f"aws_security_group.{resource_name}"]["name"]

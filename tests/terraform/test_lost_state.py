@@ -8,18 +8,22 @@ from typing import Any
 
 import pytest
 
-from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET
 from tests.lab.manual import code_blocks
 from tests.lab.programs import require_program, run_program
 from tests.lab.terraform import CHECKOUT, MODULE_DIR, Stack, hcl_resources
-from tests.terraform.account import Account, open_account
+from tests.terraform.account import Account, Edit, open_account
 
 PAGE = (CHECKOUT / "docs/lost-terraform-state.md").read_text()
 SCRIPT = MODULE_DIR / "recover_state.py"
 FORMER_RELEASE = "84c5f9ce"  # 0.11.0
 APPLY = ("apply", "-auto-approve")
 MODULE = "# more of the module"
-OPTIONS = {"zone_id = aws_route53_zone.first.zone_id": "create_zone = true", MODULE: 'alarms = { emails = ["ops@example.com"] }'}
+# The provider waits a long time for these resources.
+FEW_OPTIONS = {f"  {name} ": f"  # {name} " for name in ("load_balancer", "vpc_endpoints", "observers")}
+ALL_OPTIONS = {
+    "zone_id = aws_route53_zone.first.zone_id": "create_zone = true",
+    MODULE: 'alarms = { emails = ["ops@example.com"] }',
+}
 
 
 def read_ids(account: Account) -> dict[str, str]:
@@ -32,14 +36,19 @@ def read_ids(account: Account) -> dict[str, str]:
     }
 
 
-@pytest.mark.slow
+@pytest.mark.parametrize(
+    "options",
+    [pytest.param(FEW_OPTIONS, marks=pytest.mark.slow, id="few"), pytest.param(ALL_OPTIONS, marks=pytest.mark.long, id="all")],
+)
 @pytest.mark.timeout(1200)
-def test_an_empty_state_is_refused_and_rebuilt_and_the_former_module_takes_it_over(stack: Stack, tmp_path: Path) -> None:
+def test_an_empty_state_is_refused_and_rebuilt_and_the_former_module_takes_it_over(
+    stack: Stack, tmp_path: Path, options: Edit
+) -> None:
     require_program("aws")
     (folder := tmp_path / "orders").mkdir()
     with open_account(folder, "terraform", stack) as account:
         account.use_module()
-        account.edit(OPTIONS)
+        account.edit(options)
         account.destroys(*APPLY)
         ids = read_ids(account)
         account.output("state", "rm", "module.zookeeper")
@@ -48,18 +57,17 @@ def test_an_empty_state_is_refused_and_rebuilt_and_the_former_module_takes_it_ov
         assert code_blocks(PAGE, "text")[0].strip() in refusal
         assert "module.zookeeper" not in account.output("state", "list")
 
-        account.edit(OPTIONS, {MODULE: code_blocks(PAGE, "hcl")[0]})
-        environment = account.environment | {"AWS_ACCESS_KEY_ID": ADMIN_KEY, "AWS_SECRET_ACCESS_KEY": ADMIN_SECRET}
+        account.edit(options, {MODULE: code_blocks(PAGE, "hcl")[0]})
         for block in code_blocks(PAGE, "sh"):
-            done = run_program("bash", "-eo", "pipefail", "-c", block, cwd=folder, env=environment)
+            done = run_program("bash", "-eo", "pipefail", "-c", block, cwd=folder, env=account.environment)
             print(done.stdout)
             assert done.returncode == 0, done.stdout[-3000:]
         assert read_ids(account) == ids
-        account.edit(OPTIONS)
+        account.edit(options)
         assert account.destroys("plan", "-refresh=false") == []
 
         account.use_module(FORMER_RELEASE)
-        account.edit(OPTIONS)
+        account.edit(options)
         assert [address for address in account.destroys(*APPLY) if "metric_alarm" not in address] == []
         assert read_ids(account).items() <= ids.items()
 
