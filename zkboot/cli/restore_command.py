@@ -198,7 +198,7 @@ def _restore_subtree(options: Namespace, settings: Settings) -> int:
     with report_nothing_done_on_signal():
         live_ensemble = subtree_restore.LiveEnsemble.from_settings(node_world, settings)
         past_tree = subtree_restore.make_past_subtree_reader(
-            node_world, open_backup_buckets(settings).primary, settings, options.before
+            node_world, open_backup_buckets(settings).primary, settings, options.before, path
         )
         comparison = subtree_restore.compare_with_past(
             live_ensemble, past_tree, path, options.delete_newer, options.reuse_numbers

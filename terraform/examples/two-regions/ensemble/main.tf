@@ -51,6 +51,7 @@ module "zookeeper" {
 }
 
 # The apply itself permits the on-call engineers to restore this stack.
+# A managed policy may have 6,144 characters. If further buckets make this one longer, use aws_iam_role_policy instead.
 resource "aws_iam_policy" "rescuer" {
   name   = "${module.zookeeper.role_name}-rescuer"
   policy = module.zookeeper.policies.rescuer
