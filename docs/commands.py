@@ -21,8 +21,8 @@ You can run commands in two places:
 - **[On your own machine](remote.md)**, add `--cluster NAME`, and `--region REGION` if you need it. This works for each command
   that has `--cluster` among its flags. `clusters`, `version` and `completion` need no `--cluster`.
 
-Four commands run only on your own machine: `authority renew`, `client issue`, `client revoke` and `restart --new-password`. They
-write SSM parameters that an instance may not overwrite.
+These commands run only on your own machine: `authority`, `cleanup`, `client` except `client list`, and `restart` with
+`--new-password` or `--wait`.
 
 Every command takes `--help`, `--debug`, [`--json`](json.md), and [`--config FILE` and `--set KEY=VALUE`](settings.md)."""
 ESCAPED_BAR = "\\|"
