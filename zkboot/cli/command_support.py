@@ -8,6 +8,7 @@ import signal
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
+from functools import partial
 from threading import Event
 from typing import TYPE_CHECKING, TypeVar
 
@@ -40,12 +41,15 @@ def build_world(settings: Settings) -> "World":
     from zkboot.tls.node_tls import NodeTlsManager
     from zkboot.world import NO_DNS_RECORDS, World
     from zkboot.zookeeper.disk import NodeDisk
+    from zkboot.zookeeper.protocol.acl_requests import NodeAcls
     from zkboot.zookeeper.protocol.join_diagnostics import NodeJoinDiagnostics
     from zkboot.zookeeper.server import NodeServer
 
     metadata = create_metadata_client(settings)
     store = S3Store(settings)
     tls = NodeTlsManager(settings, store, metadata, SystemClock())
+    fetch_password = partial(store.get_secret, settings.aws.secret)
+    fetch_former_password = partial(store.read_previous_secret_version, settings.aws.secret)
 
     def back_up(log: Callable[[str], None]) -> None:
         from zkboot.upkeep import tasks
@@ -56,13 +60,9 @@ def build_world(settings: Settings) -> "World":
         store=store,
         group=AutoScalingGroupClient(settings, metadata),
         metadata=metadata,
-        server=NodeServer(
-            settings,
-            tls,
-            lambda: store.get_secret(settings.aws.secret),
-            lambda: store.read_previous_secret_version(settings.aws.secret),
-        ),
+        server=NodeServer(settings, tls, fetch_password, fetch_former_password),
         disk=NodeDisk(settings),
+        acls=NodeAcls(settings, tls, fetch_password, fetch_former_password),
         clock=SystemClock(),
         backups=NodeBackups(backup_locations.open_cluster_buckets(settings, fail_fast=True), settings, back_up),
         tls=tls,
