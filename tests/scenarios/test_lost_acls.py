@@ -3,11 +3,10 @@
 import itertools
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 
 import pytest
 from kazoo.client import KazooClient
-from kazoo.exceptions import NoNodeError
 from kazoo.security import ACL, make_acl, make_digest_acl
 
 from tests.lab import ensemble
@@ -103,20 +102,23 @@ def test_a_new_member_repairs_its_lost_acls_before_it_goes_into_service(tenants:
     zk.wait_until(lambda: new.zkboot("status").returncode == 0, "the warning is gone")
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_join_that_acls_block_names_the_cause_and_the_manuals_cure_works(tenants: Group) -> None:
     zk, launched, applications = tenants, watch_launches(tenants), 10
 
-    def take_lock(client: KazooClient, turn: int) -> None:
-        lock = f"/o/{turn % applications * 1000}/lock"
-        with suppress(NoNodeError):
-            client.delete(lock)
-        client.create(lock, acl=make_tenant_acl(turn % applications), ephemeral=True)
+    def take_locks(client: KazooClient, turn: int) -> None:
+        batch = client.transaction()
+        for application in range(applications):
+            lock = f"/o/{application * 1000}/lock"
+            if turn:
+                batch.delete(lock)
+            batch.create(lock, acl=make_tenant_acl(application), ephemeral=True)
+        batch.commit()
 
-    with keep_writing(zk, take_lock) as turns:
+    with keep_writing(zk, take_locks) as turns:
         zk.scale(4)
         (new,) = zk.wait_until(launched, "an instance is launched")
-        wait_for_log_line(new, "damaged-acls.md#a-new-member-cannot-join", zk.region)
+        wait_for_log_line(new, "damaged-acls.md#a-new-member-cannot-join", zk.region, 60)
         with ensemble.client(zk.leader().address, 30) as client:
             for application in range(applications):
                 client.create(f"/keeps-acl-{application}", acl=make_tenant_acl(application))

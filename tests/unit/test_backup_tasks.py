@@ -19,6 +19,7 @@ from zkboot.backup.manifest import TARBALL_SUFFIX, VERIFIED_SUFFIX
 from zkboot.errors import DamagedData, UnknownFact
 from zkboot.loop import quorum_discovery
 from zkboot.model import ClusterIdentity, ClusterScope, LocalNode, Mode, ProbeResult, QuarantineEntry, Quorum
+from zkboot.node_protocols import NO_ACL_SEARCH
 from zkboot.settings.keys import Aws, Backup, Node, Settings
 from zkboot.stream import segments
 from zkboot.stream.buckets import BackupBuckets
@@ -58,6 +59,8 @@ class Member:
                 probe_health=self.pulses.get,
             ),
             clock=SimpleNamespace(monotonic=lambda: self.waited, sleep=self.sleep),
+            acls=NO_ACL_SEARCH,
+            disk=SimpleNamespace(prepare_snapshots_for_start=lambda: None),
             backups=SimpleNamespace(describe_move=lambda cluster_id: ""),
         )
         write_snapshot(self.folder, E1)

@@ -13,6 +13,7 @@ from tests.lab.sample_cycle import CONFIGURATION, IDENTITY, MEMBERS, RECORD, SCO
 from tests.lab.zk_data import LOG_HEADER, VALID_ZNODES, pack_log_entry, pack_string, pack_tree, pack_znode, write_snapshot
 from zkboot import policy
 from zkboot.errors import UnknownFact
+from zkboot.loop.blockers import find_blocker
 from zkboot.model import (
     Action,
     Decision,
@@ -37,6 +38,7 @@ from zkboot.zookeeper.data.lost_acls import find_paths_with_lost_acls
 from zkboot.zookeeper.disk import NodeDisk
 from zkboot.zookeeper.file_formats.transactions import SET_ACL
 from zkboot.zookeeper.file_formats.znode_tree import OPEN_ACL
+from zkboot.zookeeper.protocol.join_diagnostics import NodeJoinDiagnostics
 
 RIGHT = ServedAcl(((31, "sasl", "ann"),), 7, 1)
 OTHER = RIGHT._replace(entries=((31, "sasl", "bob"),))
@@ -178,6 +180,14 @@ def test_a_damaged_member_makes_a_backup_only_as_the_last_resort() -> None:
     assert all(
         "may lack ACLs" in said for said in (check(PLACEHOLDER), check(RIGHT, is_last_resort=True), check(RIGHT, quorum=None))
     )
+
+
+def test_a_join_that_acls_block_names_that_cause(tmp_path: Path) -> None:
+    (tmp_path / "zookeeper.log").write_text("java.lang.RuntimeException: Failed to fetch acls for 94\n" + "a later line\n" * 70)
+    settings = Settings("zk", Aws("bucket"), Node(state_dir=str(tmp_path), service="process"))
+    stand_in: Any = SimpleNamespace(diagnostics=NodeJoinDiagnostics(settings))
+    joining = NEW._replace(server=ServerProcess(True, 100.0, Mode.NONE), restarts=1)
+    assert "#a-new-member-cannot-join" in find_blocker(stand_in, stand_in, joining, Decision(0, Action.WAIT, "")).cause
 
 
 def test_every_start_of_a_server_prepares_the_snapshots_first() -> None:

@@ -115,7 +115,9 @@ def run_loop_under_node_lock(
             sent_blocker = bool(cycle.blocker)
             _publish_cycle_metrics(settings, cycle)
         terminating = cycle.observation is not None and cycle.observation.terminating is True
-        quiet = quiet and cycle.decision.action == "healthy" and not terminating and not cycle.warns
+        quiet = (
+            quiet and cycle.decision.action == "healthy" and not terminating and not (cycle.warns or cycle.decision.has_warning)
+        )
         if quiet:
             return
         log(cycle.message, row=cycle.decision.row, action=str(cycle.decision.action))

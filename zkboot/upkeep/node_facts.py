@@ -84,7 +84,7 @@ def require_no_divergence(world: World, node: NodeFacts) -> None:
         raise UnknownFact(
             f"this node leaves the backup to another member: the tree of server {own_server.id} differs from that of the leader, "
             f"server {node.quorum.leader}",
-            'see "A drill failed, or a tree differs" in the manual. The leader makes a backup in any case',
+            "see docs/diverged-data.md. The leader makes a backup in any case",
         )
 
 
