@@ -181,7 +181,7 @@ def _warn_of_zone_majority(view: ClusterView) -> Iterator[str]:
 
 def _format_health_warnings(status: Status) -> Iterator[str]:
     """Yield a warning for each sign that a server does not work, or that data is wrong."""
-    see = "see docs/backup-and-recovery.md#a-drill-failed-or-a-tree-differs"
+    see = "see docs/diverged-data.md"
     for server_id, stats in sorted(status.servers.items()):
         if stats.stalls:
             yield f"WARNING: server {server_id} answers, but a test write through it did not return: it is stuck or overloaded"
