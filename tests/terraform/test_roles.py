@@ -62,7 +62,6 @@ TYPED: dict[str, tuple[str, ...]] = {
     "kms create-grant": ("administrator", "*"),
     "route53 associate-vpc-with-hosted-zone": ("administrator", "*", "route53:AssociateVPCWithHostedZone"),
     "route53 create-vpc-association-authorization": ("administrator", "*"),
-    "s3 rm": ("administrator", f"{BUCKET}/backups/CLUSTER/1.moved.json", "s3:DeleteObject"),
     "service-quotas get-service-quota": ("administrator", "*", "servicequotas:GetServiceQuota"),
     "service-quotas request-service-quota-increase": ("administrator", "*", "servicequotas:RequestServiceQuotaIncrease"),
     "ssm get-parameter .*/super": ("administrator", f"{PARAMETERS}/super"),

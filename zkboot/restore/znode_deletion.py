@@ -86,17 +86,17 @@ def delete_subtree(session: Session, path: str, advance_progress: Callable[[int]
 def _walk_children_first(session: Session, root: str) -> Iterator[str]:
     """Yield each path of a subtree after the paths of its children."""
     # Each level has the znodes to yield after it, and their children that are not visited yet.
-    levels: list[tuple[list[str], list[str]]] = [([], [root])]
+    levels: list[tuple[list[str], Iterator[str]]] = [([], iter([root]))]
     while levels:
         parents, unvisited = levels[-1]
-        if not unvisited:
+        batch = list(islice(unvisited, ZNODES_PER_BATCH))
+        if not batch:
             yield from parents
             levels.pop()
             continue
-        batch = [unvisited.pop() for _ in range(min(ZNODES_PER_BATCH, len(unvisited)))]
-        children: list[str] = []
+        children = {}
         for path, request in [(path, session.client.get_children_async(path)) for path in batch]:
             session.reset_deadline()
             with suppress(NoNodeError):
-                children += (f"{path}/{name}" for name in session.await_result(request))
-        levels.append((batch, children))
+                children[path] = session.await_result(request)
+        levels.append((batch, (f"{parent}/{name}" for parent, names in children.items() for name in names)))
