@@ -81,7 +81,7 @@ def _raise_heap_on_all_instances(options: Namespace, settings: Settings) -> int:
         failure = ZkbootError(f"the heap is not set on {', '.join(errors)}", "correct the cause above, and run the command again")
         failure.exit_code = min(error.exit_code for error in errors.values())
         raise failure
-    log("if the servers are down, follow their start with `zkboot status --wait`; if they serve, run `zkboot restart --wait`")
+    log("crashed servers start by themselves: run `zkboot status --wait`, and then `zkboot restart --wait` for all others")
     return EXIT_DONE
 
 
