@@ -60,7 +60,6 @@ def test_an_empty_state_is_refused_and_rebuilt_and_the_former_module_takes_it_ov
         account.edit(options, {MODULE: code_blocks(PAGE, "hcl")[0]})
         for block in code_blocks(PAGE, "sh"):
             done = run_program("bash", "-eo", "pipefail", "-c", block, cwd=folder, env=account.environment)
-            print(done.stdout)
             assert done.returncode == 0, done.stdout[-3000:]
         assert read_ids(account) == ids
         account.edit(options)

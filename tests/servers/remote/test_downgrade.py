@@ -3,6 +3,7 @@
 import shlex
 import subprocess
 import sys
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
@@ -29,10 +30,11 @@ def test_members_and_cli_go_back_while_a_client_writes(tmp_path: Path, monkeypat
     subprocess.run(["tar", "-x"], cwd=tmp_path, input=archive.stdout, check=True)
     former_node = ("/usr/bin/env", f"PYTHONPATH={tmp_path}", sys.executable, "-P", "-m", "tests.lab.node")
     installed = CHECKOUT
-    with laptop.open_stack_region() as region, laptop.ship_metrics_to_log_group(region) as journal:
+    with laptop.open_stack_region() as region, laptop.ship_metrics_to_log_group(region) as journal, ExitStack() as stack:
         laptop.SsmAgents(region, monkeypatch)
         zk = region.cluster(3, settings=SETTINGS, environment=lambda index: {"ZKBOOT_LAB_JOURNAL": journal})
         zk.wait_until(lambda: zk.in_service(3), "it serves", LONG_TIMEOUT_SECONDS)
+        stack.enter_context(region.signed_in("rescuer"))
         for program, *words in map(shlex.split, code_lines((CHECKOUT / "docs/downgrade.md").read_text(), "sh")):
             if program == "zkboot":
                 done = run_program(sys.executable, "-m", "zkboot", *words, cwd=installed, timeout=LONG_TIMEOUT_SECONDS)

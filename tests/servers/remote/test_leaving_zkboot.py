@@ -16,6 +16,7 @@ from tests.lab.programs import run_program
 from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS
 from tests.lab.servers import new_address, wait_for
 from tests.lab.settings import LONG_TIMEOUTS, SMALL_JVM_FLAGS, zookeeper_home
+from zkboot.zookeeper.config.zoo_cfg import compute_super_digest
 
 LOGINS = [("digest", "app:secret"), ("digest", "reader:reader")]
 
@@ -60,7 +61,8 @@ def test_plain_servers_continue_with_every_write(tmp_path: Path, monkeypatch: py
         page = (CHECKOUT / "docs/leaving-zkboot.md").read_text().replace("zk.orders.internal", zk.leader().address)
         for number, address in addresses.items():
             page = page.replace(f"zk{number}.example.com", address)
-        last_write, export, check_new, check_old = code_blocks(page, "sh")[:4]
+        page = page.replace("super:HASH", compute_super_digest("PASSWORD"))
+        last_write, export, check_old = code_blocks(page, "sh")[:3]
         with ensemble.client(zk.leader().address, auth_data=LOGINS) as app:
             owner = [make_digest_acl("app", "secret", all=True)]
             paths = [app.create("/jobs/n-", b"job", owner, sequence=True, makepath=True) for _ in range(50)]
@@ -72,7 +74,8 @@ def test_plain_servers_continue_with_every_write(tmp_path: Path, monkeypatch: py
             for number, address in addresses.items():
                 start_plain_server(servers, code_blocks(page, "properties")[0], number, address)
             wait_for("the plain servers", lambda: all(map(ensemble.query_srvr, addresses.values())))
-            assert "moved" in type_block(check_new).splitlines()
+            shell, typed = [*java("ZooKeeperMain"), "-server", addresses[1]], code_blocks(page, "text")[0]
+            assert "moved" in subprocess.check_output(shell, input=typed, text=True, timeout=LONG_TIMEOUT_SECONDS).split()
             assert "/last-write" in [line for line in type_block(check_old).splitlines() if line[0].isdigit()][-1]
 
         for count, address in enumerate(addresses.values(), len(paths)):
@@ -80,4 +83,4 @@ def test_plain_servers_continue_with_every_write(tmp_path: Path, monkeypatch: py
                 assert app.create("/jobs/n-", sequence=True) == f"/jobs/n-{count:010}"
                 assert [(app.get(path), app.get_acls(path)) for path in paths] == written
                 assert sorted(app.get_children("/")) == ["jobs", "zookeeper"]
-                assert address.encode() in app.get("/zookeeper/config")[0]
+                assert zk.leader().address.encode() not in app.get("/zookeeper/config")[0]
