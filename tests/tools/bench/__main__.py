@@ -66,6 +66,7 @@ MEASUREMENTS = {
     "memory": Measurement("each command's memory on the largest tree, against its limit", memory.memory, 6, samples=1),
     "tls": Measurement("what TLS costs: starts, writes, reads, connections, memory", tls.tls, 2),
     "tuned": Measurement("zkboot's defaults and ZooKeeper's own, under load (9 GB of memory)", tuned.tuned, 4, ("znodes",)),
+    "warmup": Measurement("the same in the first 20 seconds after a start (9 GB of memory)", tuned.warmup, 3, ("znodes",)),
     "month": Measurement("the calls to AWS of an idle ensemble in a month", month.month, 5),
     "backup": Measurement("a backup, what writers feel of it, and a restore", backups.backup, 16),
     "scale": Measurement("the calls to AWS of a turn, with up to 255 members and 1,000 clusters", scale, 11, samples=1),
