@@ -35,9 +35,13 @@ def draw_requests(random: Random, state: State) -> list[Request]:
             subtree = sorted((other for other in paths if is_in_subtree(other, path)), reverse=True)
             return [Request(session, Op.DELETE, [Write(Op.DELETE, other)]) for other in subtree]
         case "close":
-            ephemerals = [Write(Op.DELETE, other) for other in paths if state.tree[other].owner == session]
-            return [Request(session, Op.CLOSE_SESSION, ephemerals)]
+            return [close_session(state, session)]
     return [Request(session, Op.ERROR)]
+
+
+def close_session(state: State, session: int) -> Request:
+    ephemerals = [Write(Op.DELETE, path) for path, znode in state.tree.items() if znode.owner == session]
+    return Request(session, Op.CLOSE_SESSION, ephemerals)
 
 
 def _draw_create(random: Random, state: State, paths: list[str]) -> Write:

@@ -12,7 +12,7 @@ LONG = struct.Struct(">q")
 HEADER = struct.Struct(">qiqqi")  # session, cxid, zxid, time in ms, type
 LOG_HEADER = b"ZKLG" + INT.pack(2) + LONG.pack(0)
 DIGEST = INT.pack(2) + LONG.pack(1)  # only a server compares digests, so their value is fixed
-SESSION_TIMEOUT_MS = 4000
+SESSION_TIMEOUT_MS = 30_000
 TTL_MS = 3_600_000
 NO_NODE_ERROR = -101
 
