@@ -102,3 +102,12 @@ def select_backups_to_keep(entries: Sequence[BackupEntry], rules: RetentionRules
         chosen = list(last_of_period.values())[len(last_of_period) - min(count, len(last_of_period)) :]
         reasons |= {entry.name: f"the last backup of its {period}" for entry in chosen if entry.name not in reasons}
     return reasons
+
+
+def select_base_of_window(entries: Sequence[BackupEntry], window_days: float, now: float) -> dict[str, str]:
+    """Return the backup with which a restore to the oldest moment of the last `window_days` begins, with the reason to keep it.
+
+    That backup is older than the window, so `keep_days` alone may delete it. `entries` are sorted oldest first.
+    """
+    earlier = [entry for entry in entries if entry.is_restorable and entry.started_at <= now - window_days * DAY_SECONDS]
+    return {earlier[-1].name: f"a restore to {window_days:g} d ago begins with it"} if earlier and window_days else {}

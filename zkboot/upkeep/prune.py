@@ -22,6 +22,7 @@ from zkboot.backup.manifest import (
 from zkboot.backup.repository import IMPORT_MODE, BackupRepository, BackupWithManifest
 from zkboot.backup.restore_source import parse_restore_source
 from zkboot.backup.retention import PrunePlan
+from zkboot.backup.store import ObjectListing
 from zkboot.backup.verify import LogCallback
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.model import ClusterRecord, GenerationState
@@ -99,13 +100,28 @@ def plan_prune(
     keep_reasons |= _apply_retention_rules(own_backups, settings, backup_catalogue.listed_at)
     needed = backups_needed_for_restore(record) if record else ()
     keep_reasons |= {entry.name: "a restore needs it" for entry, _ in backups if repository.prefix + entry.name in needed}
+    stream = _list_own_stream(repository, own_cluster_id)
+    stream_days = settings.backup.stream_days
+    if repository.stream_enabled and (stream is None or stream.objects):
+        bases = [
+            entry
+            for entry, manifest in own_backups
+            if manifest.cluster_id == own_cluster_id and catalogue.has_all_acknowledged_writes(entry, manifest)
+        ]
+        window_days = min(stream_days, settings.backup.keep_days)
+        keep_reasons = retention.select_base_of_window(bases, window_days, backup_catalogue.listed_at) | keep_reasons
     names = [entry.name for entry in backup_catalogue.entries]
     retained = [(entry, manifest) for entry, manifest in own_backups if entry.name in keep_reasons]
+    expired_keys: tuple[str, ...] = ()
+    if stream is not None:
+        expired_keys = compaction.find_expired_segment_keys(
+            stream, repository.stream_prefix, stream_days, retained, own_cluster_id
+        )
     return PrunePlan(
         backups_to_delete=tuple(name for name in names if name not in keep_reasons),
         keep_reasons=keep_reasons,
         incomplete_to_delete=_find_incomplete_backups(listing.objects, repository.prefix, set(names), backup_catalogue.listed_at),
-        segments_to_delete=_find_expired_segments(repository, settings, retained, own_cluster_id) if own_cluster_id else (),
+        segments_to_delete=expired_keys,
     )
 
 
@@ -168,17 +184,12 @@ def reason_backup_is_foreign(manifest: Manifest, cluster: str, prunable_ids: Col
     return "" if manifest.cluster_id in prunable_ids else f"it belongs to cluster {manifest.cluster_id}, which may still run"
 
 
-def _find_expired_segments(
-    repository: BackupRepository, settings: Settings, retained: list[BackupWithManifest], own_cluster_id: str
-) -> tuple[str, ...]:
-    """Return the segments of this cluster's own stream that no rule keeps. `retained` are the backups that are not deleted."""
+def _list_own_stream(repository: BackupRepository, own_cluster_id: str | None) -> ObjectListing | None:
+    """Return the objects of this cluster's own stream; None if they are unknown."""
     try:
-        stream = repository.store.list(f"{repository.stream_prefix}{own_cluster_id}/")
+        return repository.store.list(f"{repository.stream_prefix}{own_cluster_id}/") if own_cluster_id else None
     except UnknownFact:  # the IAM role of an earlier version may not list the stream, but backups must still be pruned
-        return ()
-    return compaction.find_expired_segment_keys(
-        stream, repository.stream_prefix, settings.backup.stream_days, retained, own_cluster_id
-    )
+        return None
 
 
 def backups_needed_for_restore(record: ClusterRecord) -> tuple[str, ...]:

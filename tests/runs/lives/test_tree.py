@@ -25,7 +25,6 @@ ANY_VERSION = INT.pack(-1)
 MULTI_HEADER = struct.Struct(">i?i")
 CREATE_FLAGS = {Op.CREATE_CONTAINER: INT.pack(4), Op.CREATE_TTL: INT.pack(5) + tree.LONG.pack(tree.TTL_MS)}
 JVM_FLAGS = (*SMALL_JVM_FLAGS, "-Dzookeeper.extendedTypesEnabled=true", "-Dznode.container.checkIntervalMs=3600000")
-WITHOUT_CXID_AND_DIGEST = slice(12, -8)
 
 
 def pack_write(write: Write) -> bytes:
@@ -45,7 +44,7 @@ def send(session: Any, request: Request) -> None:
         parts = (MULTI_HEADER.pack(write.op, False, -1) + pack_write(write) for write in writes)
         op, body = Op.MULTI, b"".join(parts) + MULTI_HEADER.pack(-1, True, -1)
     result = session.handler.async_result()
-    session._call(SimpleNamespace(type=op, serialize=lambda: body, deserialize=lambda *_: True), result)
+    session._call(SimpleNamespace(type=op, serialize=lambda: body, deserialize=lambda *_: []), result)
     assert result.wait(60)
 
 
@@ -96,7 +95,8 @@ def test_logs_and_snapshots_are_those_of_a_real_server(tmp_path: Path) -> None:
             order = [change.path for change in decode_effect(entry, "").changes]
             writes = sorted(writes, key=lambda write: order.index(write.path))
         state = state.after(Request(session, request.op, writes), zxid, time_ms)
-        assert state.payload[WITHOUT_CXID_AND_DIGEST] == entry.payload[WITHOUT_CXID_AND_DIGEST], request
+        compared = slice(12, None if request.op is Op.ERROR else -8)  # all but the cxid and the value of the digest
+        assert state.payload[compared] == entry.payload[compared], request
 
     folder = machine.data / "version-2"
     ((_, log),) = list_files(folder, "log")

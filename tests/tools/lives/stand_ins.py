@@ -157,7 +157,7 @@ def _replace_servers(life: Life) -> dict[Any, Any]:
             rmtree(server.folder, ignore_errors=True)
 
     @contextmanager
-    def convert_to_snapshot(settings: object, request: Any, log: object) -> Iterator[object]:
+    def convert_to_snapshot(settings: object, request: Any, *_: object) -> Iterator[object]:
         with open_consistent_files(DataFolders(request.path, request.path, 1 << 20), 0) as file_set:
             yield snapshot_conversion.ConvertedSnapshot(file_set, None)
 

@@ -127,7 +127,7 @@ class State:
         elif op is Op.MULTI:
             parts = (INT.pack(write.op) + pack_buffer(body) for write, body in zip(writes, bodies, strict=True))
             bodies = [INT.pack(len(writes)), *parts]
-        payload = b"".join([HEADER.pack(session, 0, zxid, time_ms, op), *bodies, DIGEST])
+        payload = b"".join([HEADER.pack(session, 0, zxid, time_ms, op), *bodies, b"" if op is Op.ERROR else DIGEST])
         return State(zxid, tree, sessions, self, writes, payload, time_ms)
 
 
