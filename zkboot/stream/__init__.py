@@ -4,7 +4,7 @@ A backup and the stream after it give the data at any restore point. The manual 
 
 | job | modules |
 |---|---|
-| formats in the bucket | `segments`, `lineage_markers`, `shutdown_reports` |
+| formats in the bucket | `segments`, `lineage_markers`, `clock_jumps`, `shutdown_reports` |
 | writing | `committed_log` reads the server's log, `log_shipping` uploads it, `upload_progress` records how far |
 | reading | `listing` interprets the keys, and `replay` has `Stream`, which reads the segments |
 | how far it reaches | `reach` follows the stream from a backup, and makes each restore chain |

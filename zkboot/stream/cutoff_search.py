@@ -55,7 +55,14 @@ def _find_cutoff_among(readable: Sequence[Segment], stream: Stream, restore_poin
             end = readable[-1].end
         return _add_gap(stream, end, ALL_ZXIDS)
     segment = ascending[index]
+    if segment.after_zxid > end.zxid:  # a longer segment of another upload may have the transactions in between
+        longer = (other for other in readable if other.generation == segment.generation and other.last_zxid >= segment.last_zxid)
+        segment = min(longer, key=lambda other: other.after_zxid)
     last_included, first_excluded = _split_segment(stream, segment, restore_point)
+    zxid = restore_point.zxid
+    if zxid and index and stream.is_from_other_cluster(segment.generation, zxid) and epoch_of(zxid) == epoch_of(end.zxid):
+        # A move back has brought this cluster's own transactions back, in a lineage that has no backup from before them.
+        return Cutoff(*end, zxid - 1)
     if first_excluded == restore_point.zxid:
         return Cutoff(segment.generation, last_included)
     if restore_point.zxid is not None:

@@ -21,7 +21,7 @@ from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.model import SERVING_MODES, ClusterIdentity, Mode
 from zkboot.settings import sizing
 from zkboot.settings.keys import Settings
-from zkboot.stream import lineage_markers, segments, upload_progress
+from zkboot.stream import clock_jumps, lineage_markers, segments, upload_progress
 from zkboot.stream.committed_log import CommittedLogReader, RecordBatch
 from zkboot.zookeeper.config import dynamic_config
 from zkboot.zookeeper.data.generation_file import GenerationFile
@@ -132,6 +132,7 @@ class LogShipper:
         self._reader: CommittedLogReader | None = None
         self._unsent_batch: RecordBatch | None = None
         self._last_upload_at = 0.0
+        self._last_transaction_ms = 0  # the time of the last uploaded transaction
         self._failed_since = 0.0
         self._deferred_batch: RecordBatch | None = None
         self._previous_served_zxid = 0  # the server's zxid at the previous upload
@@ -161,7 +162,7 @@ class LogShipper:
             self._reader = self._open_reader_at_first_unsent(status.identity)
             self._identity = status.identity
             self._unsent_batch = self._deferred_batch = None
-            self._previous_served_zxid = 0
+            self._previous_served_zxid = self._last_transaction_ms = 0
         reader = self._reader
         start_zxid = reached_zxid = reader.reached_zxid
         while batch := self._unsent_batch or reader.read_batch(status.zxid):
@@ -206,7 +207,11 @@ class LogShipper:
             self._upload_batch(status, batch)
 
     def _upload_batch(self, status: VoterStatus, batch: RecordBatch) -> None:
+        times_ms = [self._last_transaction_ms, *map(clock_jumps.read_time_ms, batch.payloads)]
+        for jump in clock_jumps.find_jumps(times_ms):
+            self._bucket.put(clock_jumps.build_marker_key(self._prefix, status.identity.cluster_id, jump), b"")
         self._put_segment(status, batch.after_zxid, batch.last_zxid, map(data_files.encode_record, batch.payloads))
+        self._last_transaction_ms = times_ms[-1]
         self._deferred_batch = None
 
     def _put_segment(self, status: VoterStatus, after_zxid: int, last_zxid: int, records: Iterable[bytes]) -> None:

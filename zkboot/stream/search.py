@@ -14,7 +14,7 @@ from zkboot.backup.catalogue import BackupEntry, Catalogue
 from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import BackupRepository, BackupWithManifest
 from zkboot.errors import UsageError, ZkbootError
-from zkboot.stream import reach
+from zkboot.stream import clock_jumps, reach
 from zkboot.stream.cutoff_search import Cutoff, find_cutoff
 from zkboot.stream.point_in_time import (
     LATEST,
@@ -62,10 +62,13 @@ def find_restore_chain(
             break
     if chain is None:
         raise _make_no_backup_error(repository, listing, restore_point, cluster_id)
-    return chain._replace(
-        gap_reason=_explain_early_end(repository, stream, chain, restore_point, now),
-        warning=_describe_replacement(stream, chain),
+    gap_reason = _explain_early_end(repository, stream, chain, restore_point, now)
+    warnings = (
+        _describe_replacement(stream, chain),
+        clock_jumps.describe_ambiguity(stream.metadata.jumps, restore_point.timestamp),
+        "" if gap_reason else _describe_end_of_generation(stream, chain, restore_point),
     )
+    return chain._replace(gap_reason=gap_reason, warning=". ".join(filter(None, warnings)))
 
 
 def _find_chain(
@@ -143,6 +146,29 @@ def _describe_replacement(stream: Stream, chain: RestoreChain) -> str:
         f"This is data of generation {chain.generation}, which the data of another cluster replaced in generation "
         f"{min(replacing)}. If the clients used that cluster at the restore point, they saw other data: "
         "read it with --from and --of (docs/rehearsals-and-moves.md#move-back)"
+    )
+
+
+def _describe_end_of_generation(stream: Stream, chain: RestoreChain, restore_point: RestorePoint) -> str:
+    """Return a warning if the restore point lies between a generation's last known transaction and the next generation.
+
+    Writes that were never uploaded leave no trace. If the bucket was unreachable before the hosts failed, they can be many.
+    """
+    generation = chain.generation
+    # The chain may end in the logs that a seed has inherited and uploaded again.
+    while (
+        (marker := stream.metadata.lineage_markers.get(generation))
+        and chain.last_zxid <= marker.zxid
+        and marker.parent_generation
+    ):
+        generation = marker.parent_generation
+    known = [*stream.metadata.committed, *(segment.end for segment in stream.segments)]
+    goes_on = any(position.generation == generation and position.zxid > chain.last_zxid for position in known)
+    if restore_point.timestamp is None or goes_on or all(position.generation <= generation for position in known):
+        return ""
+    return (
+        f"The stream of generation {generation} ends with this transaction. If its hosts failed or were cut off, "
+        "its last writes may never have reached the bucket"
     )
 
 
