@@ -94,7 +94,9 @@ class Cluster:
 
     def propose(self, request: Request) -> State:
         zxid = max(self.state.zxid, self.epoch << 32) + 1
-        return self.oracle.remember(self.state.after(request, zxid, round((self.clock.time + self.leader_clock_error) * 1000)))
+        return self.oracle.remember(
+            self.state.after(request, zxid, round((self.clock.time + self.leader_clock_error) * 1000)), self.identity
+        )
 
     def commit(self, request: Request) -> None:
         self._set_state(self.propose(request))
@@ -196,7 +198,7 @@ class Cluster:
         if not is_lossless:
             NodeDisk(self.settings_of(seed)).expire_sessions_and_skip_sequences(self.epoch)
             for following in self.oracle.replay_logs(seed.folder, state):
-                self._set_state(self.oracle.remember(following))
+                self._set_state(self.oracle.remember(following, self.identity))
             _require_reset(state, self.state)
         self._start_seed(seed)
 

@@ -18,6 +18,7 @@ from zkboot.policy.ranking import lossless_zxids_from_shutdown_reports
 from zkboot.text import format_duration
 
 CONFIRM = f"--confirm {CLUSTER_NAME}"
+DAMAGEABLE_ENDINGS = (".gz", ".rest", ".manifest.json", "last-1.json")
 RESTORE_ATTEMPTS = 8  # each failed attempt marks what it has found damaged
 
 
@@ -170,7 +171,7 @@ def import_foreign_data(life: Life, random: Random) -> None:
     state = State(zxid=random.randint(1, 3) << 32)
     for _ in range(random.randint(2, 9)):
         for request in draw_requests(random, state):
-            state = life.oracle.remember(state.after(request, state.zxid + 1, round(life.clock.time * 1000)))
+            state = life.oracle.remember(state.after(request, state.zxid + 1, round(life.clock.time * 1000)), ("foreign", 1))
     life.imported = state
     life.clock.sleep(1)
     folder = Path(life.root, f"import-{len(life.story)}")
@@ -223,7 +224,7 @@ def damage(life: Life, random: Random) -> None:
     """Damage or delete an object, mostly a recent one. A segment may take its copies from the other voters along."""
     bucket = random.choice(life.cluster.buckets)
     prefix = random.choice((BACKUPS_PREFIX, STREAMS_PREFIX, STREAMS_PREFIX))
-    keys = [key for key in reversed(bucket.objects) if key.startswith(prefix) and key.endswith((".gz", ".rest", "manifest.json"))]
+    keys = [key for key in reversed(bucket.objects) if key.startswith(prefix) and key.endswith(DAMAGEABLE_ENDINGS)]
     if not keys or not bucket.is_reachable:
         return
     first = int(random.random() ** 3 * len(keys))
@@ -235,6 +236,9 @@ def damage(life: Life, random: Random) -> None:
 
 def wrong_clock(life: Life, random: Random) -> None:
     cluster = life.cluster
+    witnesses = [(cluster, bucket) for bucket in cluster.buckets if bucket.is_reachable]
+    cluster.probe_health()
+    cluster.ship()
     began = life.clock.time
     error = cluster.leader_clock_error = random.choice((-1, 1)) * random.choice((30, 10 * MINUTE, 3 * HOUR))
     life.tell(f"the leader's clock is wrong by {error:+} s")
@@ -243,7 +247,9 @@ def wrong_clock(life: Life, random: Random) -> None:
     writes(life, random)
     life.tell("the leader's clock is right again")
     cluster.leader_clock_error = 0.0
-    life.wrong_clocks.append(WrongClock(began, life.clock.time, error))
+    life.wrong_clocks.append(WrongClock(began, life.clock.time, error, witnesses))
+    cluster.probe_health()
+    cluster.ship()
 
 
 def change_retention(life: Life, random: Random) -> None:

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Mapping
+from itertools import pairwise
 from math import inf
 from random import Random
 from typing import Any, NamedTuple
@@ -16,6 +17,9 @@ from zkboot.text import format_time_with_ms
 
 AGE_PATTERN = re.compile(r"([-0-9.]+) (s|min|h|d) (?:ago|old)")
 SECONDS_PER_UNIT = {"s": 1, "min": MINUTE, "h": HOUR, "d": DAY}
+LOST_END_WARNING = "may never have reached"
+LINEAGE_WARNING = "the data of another cluster replaced"
+CLOCK_WARNING = "is ambiguous"
 S3_PRECISION_SECONDS = 2.0  # an age is the difference of two times that have whole seconds
 
 
@@ -102,7 +106,7 @@ def judge_state(life: Life, question: Question, answer: Answer, state: State, ga
     expected = question.expected
     clock_error = find_clock_error(life, question.time)
     timeline = question.cluster.timeline
-    allowed = timeline.states_during(question.time - clock_error, question.time + clock_error) if clock_error else [expected]
+    allowed = [expected, *_judge_wrong_clock(life, question, answer)] if clock_error else [expected]
     judge_printed_ages(life, question, answer, state)
     if any(map(state.has_data_of, allowed)):
         life.counts["exact answers"] += 1
@@ -111,11 +115,23 @@ def judge_state(life: Life, question: Question, answer: Answer, state: State, ga
         detail = f"the answer is {state}, and the truth is {expected}"
         require(not is_answerable(life, question), "needless gap" if gap else "wrong data", detail)
         # An answer about the latest data says by its age what is missing.
-        require(gap or not question.point or "WARNING" in answer.text, "silent gap", detail)
+        require(gap or not question.point or LOST_END_WARNING in answer.text, "silent gap", detail)
         is_earlier = state in timeline.states_during(0, question.time + clock_error) or state in expected.ancestry()
         require(is_earlier, "wrong data", detail)
     if question.bucket is life.cluster.primary and sum(question.time < time < question.asked_at for time in life.moves) % 2:
-        require(gap or "WARNING" in answer.text, "wrong lineage", f"at {question.point} the clients used {life.other.id}")
+        require(gap or LINEAGE_WARNING in answer.text, "wrong lineage", f"at {question.point} the clients used {life.other.id}")
+
+
+def _judge_wrong_clock(life: Life, question: Question, answer: Answer) -> list[State]:
+    """Return the states during which the leaders' clocks passed the time. If they did so twice, require a warning."""
+    cluster = question.cluster
+    made = dict.fromkeys(state for state, _, _ in cluster.timeline.periods if state.maker[0] == cluster.id)
+    is_before = [state.time_ms / 1000 < question.time for state in made]
+    passed = [state for state, sides in zip(made, pairwise([*is_before, False]), strict=True) if sides == (True, False)]
+    if len(passed) > 1 and all((cluster, question.bucket) in wrong.witnesses for wrong in life.wrong_clocks):
+        life.counts["ambiguous times"] += 1
+        require(CLOCK_WARNING in answer.text, "silent ambiguity", f"{question.point} may mean any of {passed}")
+    return passed
 
 
 def judge_printed_ages(life: Life, question: Question, answer: Answer, state: State) -> None:

@@ -32,6 +32,7 @@ class WrongClock(NamedTuple):
     began: float
     ended: float
     error: float
+    witnesses: list[tuple[Cluster, Bucket]]  # the streams that were uploaded without a break meanwhile
 
 
 @dataclass
@@ -109,11 +110,12 @@ class Life:
 
     def _run_backup_timer(self, cluster: Cluster) -> None:
         """Run the timer, and require that its prunes and merges keep all that the retention promises."""
-        before = [self.oracle.find_holdings(bucket, cluster.id, trusting=True) for bucket in cluster.buckets]
+        before = [self.oracle.find_holdings(bucket, cluster.id) for bucket in cluster.buckets]
         self.type("backup --scheduled", cluster)
         rules = cluster.settings.backup
         now = self.clock.time
         for bucket, held in zip(cluster.buckets, before, strict=True):
+            # A prune may rely on an object whose damage nobody has found yet.
             left = self.oracle.find_holdings(bucket, cluster.id, trusting=True)
             deleted = [backup for backup in held.backups if f"{BACKUPS_PREFIX}{backup.name}.tar.gz" not in bucket.objects]
             if not deleted and held.streamed <= left.streamed:
@@ -124,7 +126,10 @@ class Life:
                 is_expired = now - backup.made_at >= rules.keep_days * DAY - 1 and newer_count >= rules.keep_count
                 require(is_expired, "pruned too much", f"{bucket.name} has lost backup {backup.name}")
             window_start = now - min(rules.stream_days, rules.keep_days) * DAY
+            # Between a restore and its first backup, the data is only kept for as long as the restored point itself.
+            base_index = max(sum(backup.made_at <= window_start for backup in held.backups) - 1, 0)
+            promised = held._replace(backups=held.backups[base_index:])
             for state, began, ended in cluster.timeline.periods:
                 time = max(began, window_start)
-                if min(ended, now) > time and not bucket.damage_read and held.can_restore(state, time):
+                if min(ended, now) > time and promised.can_restore(state, time):
                     require(left.can_restore(state, time), "pruned too much", f"{bucket.name} cannot restore {state} any more")

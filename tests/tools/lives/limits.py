@@ -30,7 +30,7 @@ def limit_steps() -> Iterator[None]:
     def begin_counting(signal_number: int, frame: FrameType | None) -> None:
         sys.settrace(count_step)
         while frame:
-            frame.f_trace = count_step if frame.f_globals["__name__"].startswith("zkboot") else frame.f_trace
+            frame.f_trace = count_step
             frame = frame.f_back
 
     tracer = sys.gettrace()

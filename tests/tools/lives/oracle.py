@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from tests.lab.stream import BACKUPS_PREFIX, STREAMS_PREFIX
 from tests.tools.lives.member import list_files
-from tests.tools.lives.stores import Bucket
+from tests.tools.lives.stores import DAY, Bucket
 from tests.tools.lives.tree import CREATES, HEADER, Op, Request, State, Write, unpack_log
 from zkboot.zookeeper.file_formats.data_files import LogEntry
 from zkboot.zookeeper.file_formats.transactions import decode_effect
@@ -76,7 +76,8 @@ class Oracle:
         self.writes_during_snapshots = Counter[int]()  # by the snapshot's zxid
         self._segments: dict[bytes, list[State]] = {}
 
-    def remember(self, state: State) -> State:
+    def remember(self, state: State, maker: tuple[str, int]) -> State:
+        state.maker = maker
         self.states[state.payload] = state
         return state
 
@@ -97,7 +98,13 @@ class Oracle:
         folder = STREAMS_PREFIX + cluster_id
         for key, content in bucket.objects.items():
             if key.startswith(folder) and key.endswith(".gz") and is_intact(key, f"{key}.damaged"):
-                streamed.update(self.read_segment(bucket.originals.get(key, content)))
+                # A seed uploads its old logs again. Of those, only the recent end of the generation before must be usable.
+                generation = int(key.split("/")[-2])
+                recent_ms = (bucket.clock.time - DAY) * 1000
+                for state in self.read_segment(bucket.originals.get(key, content)):
+                    is_recent_end = state.time_ms > recent_ms and state.maker == (cluster_id, generation - 1)
+                    if is_recent_end or state.maker == (cluster_id, generation):
+                        streamed.add(state)
         return Holdings(backups, streamed)
 
     def read_segment(self, content: bytes) -> list[State]:

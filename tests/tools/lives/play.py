@@ -70,6 +70,8 @@ def draw_plot(seed: int) -> Plot:
     actions: list[Action] = []
     for _ in range(random.randint(6, 16)):
         actions.append(random.choice(random.choice((EVERYDAY_EVENTS, incidents))))
+        if actions[-1] is events.damage and random.random() < 0.5:
+            actions.append(questions.drill)
         actions += random.sample(QUESTIONS, random.choice((0, 0, 1, 2)))
     actions += random.sample(QUESTIONS, 5)
     shape = Shape(random.choice((1, 3)), events.move in actions or random.random() < 0.2)

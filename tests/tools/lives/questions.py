@@ -2,6 +2,7 @@
 
 import base64
 import re
+from itertools import takewhile
 from pathlib import Path
 from random import Random
 
@@ -12,7 +13,7 @@ from tests.tools.lives.life import Answer, Life
 from tests.tools.lives.member import list_files
 from tests.tools.lives.oracle import require
 from tests.tools.lives.stores import HOUR, MINUTE
-from tests.tools.lives.tree import CREATES, DELETES, Op, State, is_in_subtree, list_children
+from tests.tools.lives.tree import CREATES, DELETES, Op, State, is_in_subtree, list_children, parent_of
 from zkboot.restore import subtree_restore
 from zkboot.text import format_time_with_ms
 from zkboot.zookeeper.file_formats import txnlog
@@ -34,7 +35,10 @@ def draw_question(life: Life, random: Random) -> Question:
 def show(life: Life, random: Random) -> None:
     question = draw_question(life, random)
     path = random.choice([*question.expected.tree, "/a"])
-    answer = life.type(f"show {path}{question.flags()}")
+    flags = question.flags()
+    if question.point.startswith("0x") and question.expected.maker[0] == question.cluster.id and random.random() < 0.5:
+        flags = question._replace(point=hex(question.expected.zxid)).flags("--at")
+    answer = life.type(f"show {path}{flags}")
     if judge.is_rightly_refused(life, question, answer):
         return
     (shown,) = answer.objects
@@ -68,6 +72,7 @@ def history(life: Life, random: Random) -> None:
     judge.judge_state(life, question, answer, end, chain.gap_reason)
     unexplained = {(event["zxid"], event["path"], event["event"]) for event in answer.objects if event["zxid"] != "0x0"}
     holdings = question.holdings
+    in_lineage = set(takewhile(lambda state: state.maker[0] == question.cluster.id, end.ancestry()))
     for state in end.ancestry():
         changes = {(hex(state.zxid), write.path, EVENT_NAMES[write.op]) for write in state.writes}
         omitted = [change for change in changes - unexplained if is_in_subtree(change[1], top) and "/zkboot-" not in change[1]]
@@ -75,7 +80,7 @@ def history(life: Life, random: Random) -> None:
         if omitted and state.parent and _is_since(life, since, state):
             is_in_gap = any(gap.after_zxid < state.zxid <= gap.last_zxid for gap in answer.result.gaps)
             require(is_in_gap or state.zxid <= chain.manifest.last, "silent gap", f"history omits {min(omitted)}")
-            is_readable = state in holdings.streamed and holdings.can_restore(state.parent)
+            is_readable = state in in_lineage and state in holdings.streamed and holdings.can_restore(state.parent)
             require(not is_readable, "needless gap", f"history omits {min(omitted)}")
     require(not unexplained, "wrong history", f"{sorted(unexplained)[:1]} is not in the past of {end}")
 
@@ -199,7 +204,7 @@ def export(life: Life, random: Random) -> None:
 
 
 def plan_path_restore(life: Life, random: Random) -> None:
-    """Judge the past znodes that `restore --path` would write. Their counters may be those of a later time."""
+    """Judge the past znodes that `restore --path` would write. No counter may give out a number twice."""
     cluster = life.cluster
     question = judge.draw_point(judge.ask_for_latest(cluster, cluster.primary), random)
     path = random.choice(["/", random.choice(list(question.expected.tree))])
@@ -214,5 +219,13 @@ def plan_path_restore(life: Life, random: Random) -> None:
     tree = judge.convert_znodes(past.tree)
     expected = {name: znode for name, znode in state.tree.items() if is_in_subtree(name, path)}
     for name in expected.keys() & tree.keys():
-        expected[name] = expected[name]._replace(counter=max(expected[name].counter, tree[name].counter))
+        expected[name] = expected[name]._replace(counter=max(_count_drawn_numbers(state, name), tree[name].counter))
     judge.judge_tree(tree, expected)
+
+
+def _count_drawn_numbers(state: State, path: str) -> int:
+    """Return a znode's counter after the last create of a client. Nobody has drawn the numbers that zkboot has skipped since."""
+    for earlier in takewhile(lambda earlier: path in earlier.tree, state.ancestry()):
+        if any(write.op in CREATES and parent_of(write.path) == path and not write.parent_counter for write in earlier.writes):
+            return earlier.tree[path].counter
+    return 0

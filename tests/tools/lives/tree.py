@@ -95,6 +95,7 @@ class State:
     writes: Sequence[Write] = ()
     payload: bytes = b""
     time_ms: int = 0  # by the leader's clock
+    maker: tuple[str, int] = ("", 0)  # the cluster and the generation
 
     def __repr__(self) -> str:
         return hex(self.zxid)

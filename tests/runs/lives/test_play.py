@@ -1,0 +1,80 @@
+"""A sample of lives keeps every rule, and the oracle notices a zkboot that breaks one."""
+
+import subprocess
+import sys
+from collections import Counter
+from pathlib import Path
+
+import pytest
+
+from tests.tools.lives import events, questions
+from tests.tools.lives.life import Shape
+from tests.tools.lives.play import Action, Plot, Step, draw_plot, play, shrink
+from zkboot.backup import retention
+from zkboot.stream import clock_jumps, replay, search
+
+SAMPLE = range(80)
+
+
+def test_a_sample_keeps_every_rule() -> None:
+    counts = Counter[str]()
+    for seed in SAMPLE:
+        outcome = play(draw_plot(seed))
+        assert not outcome.violation, f"`make lives SEED={seed}` tells the story"
+        counts += outcome.counts
+    assert counts["exact answers"] > 2 * (counts["refusals"] + counts["answers with a gap"])
+    assert {"prunes", "moves", "lossless restores", "failed drills", "ambiguous times"} <= counts.keys()
+
+
+def test_a_seed_always_gives_the_same_life() -> None:
+    assert play(draw_plot(1)).counts == play(draw_plot(1)).counts
+
+
+def loop_forever(*arguments: object) -> None:
+    while True:
+        pass
+
+
+@pytest.mark.parametrize("search_function", [loop_forever, lambda *_: bytes(1 << 30)])
+def test_a_search_without_an_end_is_noticed(monkeypatch: pytest.MonkeyPatch, search_function: object) -> None:
+    monkeypatch.setattr(replay.Stream, "find_spans_between", search_function)
+    violation = play(Plot(Shape(), (Step(events.writes), Step(questions.history)))).violation
+    assert violation and violation.rule == "no end"
+
+
+@pytest.mark.parametrize(
+    ("rule", "module", "name", "result", "actions"),
+    [
+        ("silent ambiguity", clock_jumps, "find_jumps", [], [events.wrong_clock]),
+        ("silent gap", search, "_describe_end_of_generation", "", [events.all_terminated]),
+        ("wrong lineage", search, "_describe_replacement", "", [events.move, events.idle_hours, events.move]),
+        ("pruned too much", retention, "select_base_of_window", {}, [events.change_retention, *[events.busy_day] * 8]),
+    ],
+)
+def test_a_missing_guard_is_noticed(
+    monkeypatch: pytest.MonkeyPatch, rule: str, module: object, name: str, result: object, actions: list[Action]
+) -> None:
+    actions = [*actions, *[questions.show] * 10]
+    shape = Shape(has_copy_bucket=events.move in actions)
+    plots = (Plot(shape, tuple(Step(action, seed) for seed, action in enumerate(actions, first))) for first in range(100))
+    with monkeypatch.context() as patch:
+        patch.setattr(module, name, lambda *_: result)
+        broken = next(outcome for outcome in map(play, plots) if outcome.violation)
+    assert broken.violation and broken.violation.rule == rule
+    assert not play(broken.played).violation
+
+
+def test_a_failure_shrinks_to_the_steps_that_it_needs(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(replay.Stream, "find_zxid_before_epoch", lambda *_: None)
+    actions = (events.writes, questions.show, events.election, events.change_retention, events.writes, questions.top)
+    shortest = shrink(play(Plot(Shape(1, True), tuple(map(Step, actions))))).played
+    assert shortest == Plot(Shape(), (Step(events.election), Step(events.writes), Step(questions.top)))
+
+
+@pytest.mark.slow
+def test_a_run_continues_after_the_lives_that_have_passed(tmp_path: Path) -> None:
+    command = [sys.executable, "-m", "tests.tools.lives", "--results", str(tmp_path / "results"), "--count"]
+    subprocess.run([*command, "2"], check=True)
+    output = subprocess.check_output([*command, "3"], text=True)
+    assert "2 lives have passed with this code before" in output
+    assert "3 lives, 0 failed" in output
