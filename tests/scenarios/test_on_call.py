@@ -41,11 +41,12 @@ def zk(monkeypatch: pytest.MonkeyPatch, request: pytest.FixtureRequest) -> Itera
 
 def fill_heap(zk: Group, acknowledged: list[str]) -> bool:
     """Write like a runaway client until a write fails. Return whether the operator sees an ensemble that is out of memory."""
+    written_before = len(acknowledged)
     with suppress(KazooException, KazooTimeoutError), ensemble.client(zk.living[0].address, 3) as client:
         for _ in range(1000):
             acknowledged.append(client.create_async("/jobs/", bytes(100_000), sequence=True).get(timeout=10))
     shown = run_zkboot_cli("status").out
-    return "down: " in shown and "ran out of memory" in shown
+    return len(acknowledged) == written_before and "down: " in shown and "ran out of memory" in shown
 
 
 @pytest.mark.parametrize("zk", [pytest.param(1, marks=pytest.mark.slow), pytest.param(3, marks=pytest.mark.long)], indirect=True)
@@ -58,12 +59,15 @@ def test_a_full_heap_has_stopped_all_servers(zk: Group) -> None:
 
     assert "/jobs" in type_block("full-heap.md", "zkboot top")
     assert run_zkboot_cli("heap", "9000g").code == 2
-    assert "has raised the heap" in type_block("full-heap.md", "zkboot heap")
+    type_block("full-heap.md", "zkboot heap")
+    assert "has raised the heap" in run_zkboot_cli("status").out
     assert not any("-Xmx48m" in (member.root / "run/zkboot/java.arguments").read_text() for member in zk.living)
     with ensemble.client(zk.leader().address, 30) as client:
         assert {*acknowledged} <= {f"/jobs/{name}" for name in client.get_children("/jobs")}
 
     type_block("full-heap.md", "zkboot delete")
+    # Unlike the AWS CLI's default, the lab's refresh skips the instances that have the newest launch template.
+    zk.new_launch_template_version()
     type_block("full-heap.md", "start-instance-refresh")
     assert all("-Xmx48m" in (member.root / "run/zkboot/java.arguments").read_text() for member in zk.living)
     with ensemble.client(zk.leader().address, 30) as client:
