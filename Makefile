@@ -125,6 +125,10 @@ scale: venv zookeeper ## Measure zkboot with 3 to 255 members, and a bucket with
 soak: venv ## Simulate a million random schedules on all cores (continues after a stop); ARGS="--count 50000"
 	@$(RUN) tests.tools.soak $(ARGS)
 
+.PHONY: lives
+lives: venv ## Play 10,000 generated lives of a cluster, and judge each answer about its past (continues after a stop); COUNT=500 SEED=20000 JOBS=2; SEED alone tells one life
+	@$(RUN) tests.tools.lives $(call option,--count,COUNT) $(call option,--seed,SEED) $(call option,--jobs,JOBS)
+
 .PHONY: mutants
 mutants: venv ## Break the code that protects data, and list what no quick test notices (10 minutes; continues after a stop); SEED=2 COUNT=500 ONLY=restore,upkeep/prune; GUARDS=1 takes out each safety check
 	@UV_CACHE_DIR=$${XDG_CACHE_HOME:-$$HOME/.cache}/zkboot/uv $(VENV)/bin/uv run --quiet --no-project --python $(VENV)/bin/python \
