@@ -1,4 +1,4 @@
-"""The limits of steps and memory within which each event must end."""
+"""The limits of steps and memory within which each command must end."""
 
 import resource
 import signal

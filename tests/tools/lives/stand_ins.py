@@ -52,7 +52,10 @@ def do_nothing(*args: object, **kwargs: object) -> None:
 
 @contextmanager
 def connect_zkboot(life: Life) -> Iterator[None]:
-    functions = {
+    clock = life.clock
+    stand_ins = {
+        # Only zkboot gets the virtual clock, because the process may have the threads of other tests.
+        time: SimpleNamespace(**vars(time) | {"time": clock.now, "monotonic": clock.monotonic, "sleep": clock.sleep}),
         **CACHED_FUNCTIONS,
         **_replace_machine(life),
         **_replace_servers(life),
@@ -64,15 +67,12 @@ def connect_zkboot(life: Life) -> Iterator[None]:
     }
     idle_thread = SimpleNamespace(start=do_nothing, join=do_nothing)
     patches: list[tuple[object, str, object]] = [
-        (time, "time", life.clock.now),
-        (time, "monotonic", life.clock.monotonic),
-        (time, "sleep", life.clock.sleep),
         (os, "fsync", do_nothing),
         (os, "nice", do_nothing),
         (lease, "threading", SimpleNamespace(Lock=threading.Lock, Event=threading.Event, Thread=lambda **_: idle_thread)),
         (backup_import, "uuid", SimpleNamespace(uuid4=lambda: SimpleNamespace(hex=f"import{life.clock.time:.0f}"))),
     ]
-    patches += [(module, old.__name__, new) for old, new in functions.items() for module in _find_modules_with(old)]
+    patches += [(module, old.__name__, new) for old, new in stand_ins.items() for module in _find_modules_with(old)]
     with ExitStack() as undo:
         for owner, name, new in patches:
             undo.callback(setattr, owner, name, getattr(owner, name))
@@ -89,10 +89,10 @@ def _import_commands() -> None:
 
 
 @cache
-def _find_modules_with(function: Any) -> list[object]:
+def _find_modules_with(original: Any) -> list[object]:
     _import_commands()
     modules = [module for name, module in sys.modules.items() if name.startswith("zkboot.")]
-    return [module for module in modules if vars(module).get(function.__name__) is function]
+    return [module for module in modules if vars(module).get(original.__name__) is original]
 
 
 def _replace_machine(life: Life) -> dict[Any, Any]:
