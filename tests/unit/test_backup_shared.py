@@ -144,6 +144,7 @@ def test_the_age_of_the_copies_is_that_of_ones_own(settings: Settings) -> None:
     first: Any = Shelf(BOTH[:2])
     second: Any = Shelf([BOTH[0], BOTH[2]])
     leaving: Any = SimpleNamespace(  # this node only reads
+        store=SimpleNamespace(get=lambda key: None),
         metadata=SimpleNamespace(is_terminating=lambda: True),
         group=SimpleNamespace(get_hook_wait_period=lambda hook: None),
         backups=SimpleNamespace(describe_move=lambda cluster_id: ""),

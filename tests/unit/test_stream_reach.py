@@ -131,7 +131,9 @@ def test_a_gap_makes_a_backup_due_each_hour(
     bucket: Any = Bucket(*written)
     bucket.add_backup(age)
     leaving: Any = SimpleNamespace(  # it decides, and leaves the work to others
-        metadata=SimpleNamespace(is_terminating=lambda: True), group=SimpleNamespace(get_hook_wait_period=lambda hook: None)
+        store=SimpleNamespace(get=lambda key: None),
+        metadata=SimpleNamespace(is_terminating=lambda: True),
+        group=SimpleNamespace(get_hook_wait_period=lambda hook: None),
     )
     told: list[str] = []
     tasks.run_scheduled_backup(leaving, BackupBuckets.from_settings(settings, bucket), settings, told.append)
@@ -149,7 +151,9 @@ def test_a_gap_in_the_second_bucket_makes_one_due_too(tmp_path: Path) -> None:
     for bucket in (first, second):
         bucket.add_backup(7200)
     leaving: Any = SimpleNamespace(
-        metadata=SimpleNamespace(is_terminating=lambda: True), group=SimpleNamespace(get_hook_wait_period=lambda hook: None)
+        store=SimpleNamespace(get=lambda key: None),
+        metadata=SimpleNamespace(is_terminating=lambda: True),
+        group=SimpleNamespace(get_hook_wait_period=lambda hook: None),
     )
     told: list[str] = []
     settings = Settings("orders", Aws("b"), node, backup=backup)
