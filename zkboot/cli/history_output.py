@@ -80,12 +80,14 @@ def _suggest_restore_points(history: ZnodeHistory, hints: HintRewriter) -> Itera
     if history.last_deletion is None:
         return
     deletion, found = history.last_deletion
-    if found.earlier_deletion_count or found.later_write_count:
+    doubts = []
+    if found.earlier_deletion_count:
+        doubts.append(f"follows {_count(found.earlier_deletion_count, 'other recent deletion')} below the znode")
+    if found.later_write_count:
+        doubts.append(f"leaves out {_count(found.later_write_count, 'later write')}")
+    if doubts:
         listing = hints.rewrite_text(f"zkboot history {quote_for_shell(deletion.path)} --below")
-        yield (
-            f"The point in the next line follows {_count(found.earlier_deletion_count, 'other recent deletion')} below the znode,"
-            f" and leaves out {_count(found.later_write_count, 'later write')}. To choose another point, see: {listing}"
-        )
+        yield f"The point in the next line {', and '.join(doubts)}. To choose another point, see: {listing}"
     change = "the last change" if is_last_deletion else "its last deletion"
     if found.descendant_count:
         change = f"{_count(found.session_count, 'session')} deleted {'' if deletion.cause else 'it and '}"
