@@ -64,6 +64,7 @@ reports = st.builds(
     modified=st.just(0.0),
     tls=st.integers(0, 3),
     desired_tls_stage=st.none() | st.integers(0, 3),
+    closed_ports=st.none() | st.dictionaries(st.text(), st.lists(st.integers(1, 65535), max_size=3).map(tuple), max_size=3),
 )
 records = st.builds(
     ClusterRecord,
