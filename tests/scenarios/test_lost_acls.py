@@ -105,6 +105,7 @@ def test_a_new_member_repairs_its_lost_acls_before_it_goes_into_service(tenants:
 @pytest.mark.long
 def test_a_join_that_acls_block_names_the_cause_and_the_manuals_cure_works(tenants: Group) -> None:
     zk, launched, applications = tenants, watch_launches(tenants), 10
+    leader = zk.leader()
 
     def take_locks(client: KazooClient, turn: int) -> None:
         batch = client.transaction()
@@ -119,7 +120,7 @@ def test_a_join_that_acls_block_names_the_cause_and_the_manuals_cure_works(tenan
         zk.scale(4)
         (new,) = zk.wait_until(launched, "an instance is launched")
         wait_for_log_line(new, "damaged-acls.md#a-new-member-cannot-join", zk.region, 60)
-        with ensemble.client(zk.leader().address, 30) as client:
+        with ensemble.client(leader.address, 30) as client:
             for application in range(applications):
                 client.create(f"/keeps-acl-{application}", acl=make_tenant_acl(application))
         zk.wait_serving(4)

@@ -19,6 +19,7 @@ from zkboot.backup.manifest import TARBALL_SUFFIX, VERIFIED_SUFFIX
 from zkboot.errors import DamagedData, UnknownFact
 from zkboot.loop import quorum_discovery
 from zkboot.model import ClusterIdentity, ClusterScope, LocalNode, Mode, ProbeResult, QuarantineEntry, Quorum
+from zkboot.model.acls import ServedAcl
 from zkboot.node_protocols import NO_ACL_SEARCH
 from zkboot.settings.keys import Aws, Backup, Node, Settings
 from zkboot.stream import segments
@@ -258,6 +259,15 @@ def test_a_member_whose_tree_differs_from_the_leaders_leaves_the_backup_to_anoth
     assert not member.bucket.objects
     member.pulses["10.0.0.1"] = pulse._replace(differs=False)
     assert member.run(tasks.run_manual_backup) == [0]
+
+
+def test_a_member_that_has_lost_an_acl_leaves_the_backup_to_another(member: Member) -> None:
+    elsewhere = {"/made": ServedAcl(((31, "sasl", "ann"),), 1, 0)}
+    member.world.acls = SimpleNamespace(find_lost_paths=lambda: ("/made",), read_acls=lambda address, paths: elsewhere)
+    for task in (tasks.run_manual_backup, tasks.run_scheduled_backup):
+        with pytest.raises(UnknownFact, match="has lost the ACL of /made"):
+            member.run(task)
+    assert not member.bucket.objects
 
 
 def test_pruning_tells_whether_there_was_anything_to_delete(member: Member) -> None:

@@ -12,8 +12,10 @@ import zkboot
 from tests.lab.sample_cycle import CONFIGURATION, IDENTITY, MEMBERS, RECORD, SCOPE, SERVING_OBSERVATION
 from tests.lab.zk_data import LOG_HEADER, VALID_ZNODES, pack_log_entry, pack_string, pack_tree, pack_znode, write_snapshot
 from zkboot import policy
+from zkboot.actions.context import ActionContext
 from zkboot.errors import UnknownFact
 from zkboot.loop.blockers import find_blocker
+from zkboot.loop.lost_acls import repair_lost_acls
 from zkboot.model import (
     Action,
     Decision,
@@ -29,6 +31,7 @@ from zkboot.model import (
     Unknown,
 )
 from zkboot.model.acls import UNREADABLE_ACL, LostAcls, ServedAcl
+from zkboot.monitoring.notices import read_notices
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.lost_acls import choose_acls_to_rewrite, contain_lost_acls, describe_lost_acls, needs_restart_after_rewrite
 from zkboot.settings.keys import Aws, Node, Settings
@@ -154,6 +157,19 @@ NO_RESTARTS = {
 def test_a_leader_that_cannot_read_an_acl_restarts_only_if_that_is_safe(observation: Observation) -> None:
     assert policy.plan_cycle(LEADER).action is Action.STOP_STUCK
     assert policy.plan_cycle(observation).action in (Action.HEALTHY, Action.WAIT)
+
+
+def test_a_pause_holds_the_repair_back_and_leaves_a_notice(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    observation = observe(3, RIGHT, RIGHT)
+    settings = Settings("zk", Aws("bucket"), Node(state_dir=str(tmp_path)))
+    world: Any = SimpleNamespace(store=None, acls=SimpleNamespace(rewrite_acls=lambda address, acls: list(acls)))
+    context = ActionContext(
+        world, settings, observation, ClusterView(observation), "", Decision(0, Action.WAIT, ""), print, print
+    )
+    monkeypatch.setattr("zkboot.loop.lost_acls.read_pause", lambda *_: "paused")
+    assert not repair_lost_acls(context) and read_notices(settings)
+    monkeypatch.setattr("zkboot.loop.lost_acls.read_pause", lambda *_: None)
+    assert "repaired 1 of" in repair_lost_acls(context) and not read_notices(settings)
 
 
 def test_the_warning_is_short_and_printable() -> None:
