@@ -127,6 +127,7 @@ LAUNCHES = {
     "another member has the ACL": (NEW, Action.WAIT),
     "another member is silent": (observe(4, PLACEHOLDER, SILENT, is_new=True), Action.WAIT),
     "its own files are unknown": (NEW._replace(lost_acls=SILENT), Action.WAIT),
+    "it leads, so that nobody can repair": (observe(1, UNREADABLE_ACL, RIGHT, RIGHT, is_new=True), Action.STOP_STUCK),
     "nothing is lost": (NEW._replace(lost_acls=LostAcls()), Action.COMPLETE_LAUNCH_HOOK),
     "no member has the ACL": (observe(4, PLACEHOLDER, UNREADABLE_ACL, is_new=True), Action.COMPLETE_LAUNCH_HOOK),
     "a voter is down": (NEW._replace(quorum=ONE_VOTER_DOWN), Action.COMPLETE_LAUNCH_HOOK),
@@ -149,6 +150,8 @@ NO_RESTARTS = {
     "two voters": LEADER._replace(
         quorum=QUORUM._replace(configuration=CONFIGURATION._replace(servers=CONFIGURATION.servers[:2]), serving=frozenset({1, 2}))
     ),
+    "its disk is of another generation": LEADER._replace(disk=LEADER.disk._replace(identity=IDENTITY._replace(generation=1))),
+    "it has promised not to start": LEADER._replace(disk=LEADER.disk._replace(promised=True)),
     "a pause": LEADER._replace(pause_notice="paused"),
 }
 
@@ -156,7 +159,7 @@ NO_RESTARTS = {
 @pytest.mark.parametrize("observation", NO_RESTARTS.values(), ids=list(NO_RESTARTS))
 def test_a_leader_that_cannot_read_an_acl_restarts_only_if_that_is_safe(observation: Observation) -> None:
     assert policy.plan_cycle(LEADER).action is Action.STOP_STUCK
-    assert policy.plan_cycle(observation).action in (Action.HEALTHY, Action.WAIT)
+    assert policy.plan_cycle(observation).action is not Action.STOP_STUCK
 
 
 def test_a_pause_holds_the_repair_back_and_leaves_a_notice(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -15,7 +15,6 @@ from zkboot.model.acls import UNREADABLE_ACL, LostAcls, ServedAcl
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.common_rules import convert_to_wait, with_warning
 from zkboot.policy.member import is_waiting_in_launch_hook
-from zkboot.policy.rolling_restart import why_this_node_cannot_restart
 from zkboot.policy.terms import majority_of
 from zkboot.text import escape_unprintable
 
@@ -36,12 +35,12 @@ def contain_lost_acls(view: ClusterView, decision: Decision) -> Decision:
     if not isinstance(lost, LostAcls) or not lost.paths:
         return decision
     problem = describe_lost_acls(lost.paths)
+    if decision.action in (Action.HEALTHY, Action.COMPLETE_LAUNCH_HOOK) and _must_restart_as_leader(view, lost):
+        reason = f"{subject} is restarted, so that no new member copies its tree: {problem}"
+        return decision._replace(action=Action.STOP_STUCK, reason=reason)
     if may_delay_launch and another_member_may_have_acls(lost, view.own_server_id):
         reason = f"waiting: {subject} stays out of service, so that it replaces no sound member: {problem}"
         return convert_to_wait(decision, reason)._replace(has_advice=True)
-    if decision.action is Action.HEALTHY and _must_restart_as_leader(view, lost):
-        reason = f"{subject} is restarted, so that no new member copies its tree: {problem}"
-        return decision._replace(action=Action.STOP_STUCK, reason=reason)
     return with_warning(decision, problem) if decision.action in (Action.HEALTHY, Action.WAIT) else decision
 
 
@@ -119,5 +118,7 @@ def _must_restart_as_leader(view: ClusterView, lost: LostAcls) -> bool:
         and UNREADABLE_ACL in own_answer.values()
         and len(view.quorum.configuration.voters) >= 3
         and _all_voters_serve(view)
-        and not why_this_node_cannot_restart(view)
+        and view.observation.disk.state is DiskState.DATA
+        and view.disk_is_of_current_generation
+        and not view.promised_to_stay_stopped
     )
