@@ -159,7 +159,9 @@ def test_while_nothing_is_written_the_copy_is_as_young_as_its_backup(settings: S
     """Each day the backup is marked as current in the first bucket, and nothing is copied."""
     first, second = Shelf([(OLD, "eu")]), Shelf([(OLD, "eu")])
     first.objects[f"{PREFIX}{OLD}{CURRENT_SUFFIX}"] = b""
-    world: Any = SimpleNamespace(metadata=SimpleNamespace(is_terminating=lambda: False))
+    world: Any = SimpleNamespace(
+        metadata=SimpleNamespace(is_terminating=lambda: False), store=SimpleNamespace(get=lambda key: None)
+    )
     tasks.run_scheduled_backup(world, BackupBuckets.from_settings(settings, first, second), settings, lambda text: None)
     known = age_file.read_newest_backup(settings.node.state_dir)
     assert known and known.as_of == NOW, "else the alarm for old backups rings"
