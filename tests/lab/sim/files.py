@@ -192,6 +192,9 @@ class NodeDisk:
             return about._replace(state=DiskState.DAMAGED, why="log.1: checksum", data=data, has_torn_log=files.torn)
         return about._replace(state=DiskState.DATA, data=data)
 
+    def prepare_snapshots_for_start(self) -> None:
+        """Do nothing: the simulation has no snapshots."""
+
     def repair_torn_logs(self) -> bool:
         files = self._mounted()
         self._point("mend")
