@@ -151,7 +151,7 @@ variable "max_size" {
 }
 
 variable "adopting" {
-  description = "Set this while you adopt a running ensemble (docs/coming-from.md). A new group then starts empty, no apply changes its size or starts an instance refresh, and the group's process Terminate is suspended. That this protects your machines is untested in AWS, so adopt all of them within `launch_timeout`. Remove this argument when all members are adopted."
+  description = "Set this while you adopt a running ensemble (docs/adoption.md). A new group then starts empty, no apply changes its size or starts an instance refresh, and the group's process Terminate is suspended. That this protects your machines is untested in AWS, so adopt all of them within `launch_timeout`. Remove this argument when all members are adopted."
   type        = bool
   default     = false
   nullable    = false

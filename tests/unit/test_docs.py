@@ -21,6 +21,7 @@ RELEASED = (
     "halted.md",
     "operations.md#alarms",
     "remote.md",
+    "security.md#a-key-was-stolen",
     "security.md#who-changed-a-znode",
     "settings.md",
     "sizing-and-cost.md#quotas",

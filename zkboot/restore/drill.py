@@ -218,7 +218,7 @@ def _drill_once(
         raise DigestMismatch(
             f"the backup {manifest.name} can be restored, but from transaction 0x{mismatch_zxid:x} on, "
             "its tree does not match the digests of the ensemble",
-            'that can be harmless: see "A drill failed, or a tree differs" in docs/backup-and-recovery.md',
+            "that can be harmless: see docs/diverged-data.md",
         )
 
 
