@@ -151,7 +151,7 @@ variable "max_size" {
 }
 
 variable "adopting" {
-  description = "Set this while you adopt a running ensemble (docs/adoption.md). A new group then starts empty, no apply changes its size or starts an instance refresh, and the group's process Terminate is suspended. That this protects your machines is untested in AWS, so adopt all of them within `launch_timeout`. Remove this argument when all members are adopted."
+  description = "Set this while you adopt a running ensemble (docs/adoption.md). A new group then starts empty, no apply changes its size or starts an instance refresh, and the group's process Terminate is suspended. The suspension should keep AWS from terminating your machines, but that is untested in AWS. Remove this argument when all members are adopted."
   type        = bool
   default     = false
   nullable    = false
@@ -192,7 +192,7 @@ variable "session_manager" {
 }
 
 variable "spot" {
-  description = "Whether some members run on spot instances, which cost much less, but which AWS can end at any moment. The module limits their number, so that a quorum remains without them at any size up to `max_size`. So run five or more instances, and set `max_size` one above their number. A group of five then has one spot instance, and seven voters have two. The plan fails if no instance could be a spot instance, as in a group of three, or of five with the default `max_size`."
+  description = "Whether some members run on spot instances, which cost much less, but which AWS can end at any moment. The module limits their number, so that a quorum remains without them at any size up to `max_size`. Five instances with `max_size = 6` have one spot instance. Seven instances with `max_size = 8` and the setting `ensemble.max_voters = 7` have two. The plan fails if no instance could be a spot instance, as in a group of three, or of five with the default `max_size`."
   type        = bool
   default     = false
   nullable    = false
