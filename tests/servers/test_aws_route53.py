@@ -30,6 +30,7 @@ def test_the_names_follow_the_members_and_others_names_stay() -> None:
         def listed() -> dict[str, set[str]]:
             records = admin.list_resource_record_sets(HostedZoneId=zone)["ResourceRecordSets"]
             told = {one["Name"].rstrip("."): {value["Value"] for value in one["ResourceRecords"]} for one in records}
+            assert {name: told.get(name) for name in others} == {name: {"10.9.9.9"} for name in others}
             return {name: addresses for name, addresses in told.items() if name not in {*others, "orders.internal"}}
 
         with pytest.raises(UnknownFact, match="route53:ListResourceRecordSets"):
@@ -49,4 +50,3 @@ def test_the_names_follow_the_members_and_others_names_stay() -> None:
         names.update_records(later, frozenset(later))
         assert listed().keys() == {NAME, *each} - {"zk-12.orders.internal"}
         assert set().union(*listed().values()) == set(later.values())
-        assert len(admin.list_resource_record_sets(HostedZoneId=zone)["ResourceRecordSets"]) >= len(others) + 3

@@ -3,6 +3,7 @@
 import gzip
 import struct
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -116,3 +117,29 @@ def test_a_loaded_znode_with_another_acl_than_the_files_is_found(tmp_path: Path,
     assert acl_repair.verify_loaded_acls(str(loaded), expected) == acl_repair.AclProblems(
         lost_paths=[], mismatched_paths=["/lacks"]
     )
+
+
+def test_the_search_for_acls_does_not_bring_a_suspect_snapshot_back(tmp_path: Path) -> None:
+    """The newest snapshot follows a zxid that is logged twice, and the one before it has lost an ACL."""
+    folder = tmp_path / "version-2"
+    for zxid, content in ((0, b""), (1, LACKING), (3, b"")):
+        write_snapshot(folder, zxid, content=content)
+    write_transactions(folder, ["set acl", "set data"])
+    write_transactions(folder, ["set data", "set data"], first=2)
+    assert prepare_load(tmp_path).zxid == 3
+    assert [path.name for path in folder.glob("snapshot.*")] == ["snapshot.0"]
+
+
+def test_a_backup_takes_the_sound_snapshot_although_a_write_arrives(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    write_snapshot(tmp_path, 0)
+    write_snapshot(tmp_path, 1, content=LACKING)
+    write_transactions(tmp_path, ["set data", "set acl"])
+    search = acl_repair.find_snapshots_missing_acls
+
+    def write_and_search(*arguments: Any) -> Any:
+        write_transactions(tmp_path, ["set data"], first=3)
+        return search(*arguments)
+
+    monkeypatch.setattr(acl_repair, "find_snapshots_missing_acls", write_and_search)
+    with file_selection.open_consistent_files(file_selection.DataFolders(str(tmp_path), str(tmp_path), LARGEST), 0) as found:
+        assert (found.verifier.snapshot_zxid, found.last_zxid) == (0, 3)

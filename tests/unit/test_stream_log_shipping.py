@@ -9,9 +9,12 @@ from typing import Any
 import pytest
 
 from tests.lab.zk_data import write_log
+from tests.unit.backups import make_quorum
 from zkboot.model import ClusterIdentity
 from zkboot.settings.keys import Aws, Node, Settings
 from zkboot.stream import log_shipping, upload_progress
+from zkboot.zookeeper.config import dynamic_config
+from zkboot.zookeeper.data.generation_file import GenerationFile
 
 
 def test_after_a_long_turn_the_next_one_is_not_later(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -106,3 +109,36 @@ def test_a_log_that_stands_still_beside_writes_does_not_count_as_sent(tmp_path: 
     ]
     assert sends == [True, True, True, False], "a server that got a snapshot logs nothing until the next write"
     assert "its log does not lead on from 0x100000001" in said[-1]
+
+
+@pytest.mark.parametrize(
+    ("answer", "generation", "zxid"),
+    [("Mode: leader\nZxid: 0x7", 1, 7), ("Mode: leader\nZxid: 0x7", 2, None), ("not currently serving requests", 1, None)],
+    ids=["serves", "the data is replaced meanwhile", "does not serve"],
+)
+def test_a_zxid_counts_only_if_it_is_served_from_the_known_generation(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, answer: str, generation: int, zxid: int | None
+) -> None:
+    folder = str(tmp_path)
+    GenerationFile(ClusterIdentity("c", 1), 1, seeded=False).write(folder)
+    dynamic_config.write_committed(folder, make_quorum(leader=1).configuration)
+
+    def send_word(word: bytes, endpoints: list[Any], timeout: float) -> dict[Any, str]:
+        GenerationFile(ClusterIdentity("c", generation), 1, seeded=False).write(folder)
+        return dict.fromkeys(endpoints, answer)
+
+    monkeypatch.setattr(log_shipping.four_letter_words, "send_word", send_word)
+    status = log_shipping.query_voter_status(Settings("demo", Aws("b"), Node(conf_dir=folder, data_dir=folder)))
+    assert (status and status.zxid) == zxid
+
+
+def test_a_failed_upload_releases_no_log_for_the_purge(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(
+        log_shipping, "query_voter_status", lambda _: log_shipping.VoterStatus(ClusterIdentity("c", 1), 1, 7, 0, 3)
+    )
+    monkeypatch.setattr(log_shipping.LogShipper, "ship_committed", lambda *_: False)
+    buckets: Any = [None]
+    stop = Event()
+    stop.set()
+    log_shipping.ship_until_stopped(Settings("demo", Aws("b"), Node(run_dir=f"{tmp_path}/run")), buckets, print, stop)
+    assert upload_progress.read_last_uploaded_zxid(f"{tmp_path}/run") == 0

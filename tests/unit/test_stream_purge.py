@@ -95,3 +95,20 @@ def test_a_purged_log_is_a_gap_and_not_the_end_of_its_epoch(disk: Disk, reached:
     tail.reached_zxid = reached or tail.find_zxid_before_oldest_log()
     batch = tail.read_batch(disk.last)
     assert batch and batch.after_zxid == 2 * E1
+
+
+def test_unfinished_snapshots_do_not_displace_the_complete_ones(disk: Disk) -> None:
+    disk.others = 0.9
+    disk.write(5)
+    for path in sorted(disk.folder.glob("snapshot.*"))[-3:]:
+        path.write_bytes(path.read_bytes()[:-20])
+    disk.purge(disk.last)
+    assert disk.has("snapshot")[:2] == [8, 18]
+
+
+def test_nothing_is_deleted_if_the_operator_has_switched_the_purge_off(disk: Disk) -> None:
+    disk.settings = disk.settings._replace(zookeeper=disk.settings.zookeeper._replace(autopurge_interval=0))
+    disk.others = 0.9
+    disk.write(5)
+    disk.purge(disk.last)
+    assert len(disk.has("snapshot")) == len(disk.has("log")) == 5

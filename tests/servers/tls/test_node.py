@@ -176,3 +176,12 @@ def test_a_new_authority_is_trusted_first_then_used_then_the_old_one_forgotten(n
             seen.append((trusts, shows))
         node.time += DAY_SECONDS
     assert seen == [([True, True], 0), ([True, True], 1), ([False, True], 1)]
+
+
+def test_zkboot_trusts_no_server_that_a_clients_ca_has_signed(node: TlsNode, ssm: FakeSsm) -> None:
+    """zkboot sends the super password over this connection."""
+    options = node.tls.client_options()
+    cas = ca_parameters.parse_cas(ssm.held["/zkboot/orders/ca"], "orders", "")
+    (members,) = cas.filter_by_purpose(ca_parameters.MEMBER_CA_PURPOSE)
+    assert x509.load_pem_x509_certificates(Path(options["ca"]).read_bytes()) == [members.certificate]
+    assert options["check_hostname"]

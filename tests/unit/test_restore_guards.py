@@ -1,0 +1,65 @@
+"""What a restore checks if something changes between its plan and its first write."""
+
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+from kazoo.exceptions import BadVersionError
+
+from tests.unit.regions import OWN, Site, choose_from, make_copy_bucket, ran
+from tests.unit.streams import START_TIME
+from zkboot.cli import parser, recovery_prompt, restore_command
+from zkboot.errors import StaleState
+from zkboot.operator.preconditions import CommandRefused
+from zkboot.restore import execution, planning
+from zkboot.restore.subtree_diff import AclChange, CounterAdvance, SubtreePlan, remove_create_permission
+from zkboot.restore.subtree_load import ServerCapacity
+from zkboot.restore.subtree_writer import PlanWriter
+from zkboot.zookeeper.file_formats.transactions import Acl
+
+
+@pytest.fixture
+def site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Site:
+    copies = make_copy_bucket(monkeypatch)
+    ran(copies, OWN, START_TIME)
+    return Site("new", copies, tmp_path)
+
+
+def test_a_rehearsal_is_refused_if_the_record_has_gone(site: Site) -> None:
+    plan = choose_from(site.buckets.copy.store, site)._replace(cluster_has_record=True)
+    with pytest.raises(CommandRefused, match="record has just gone"):
+        execution.execute_restore_plan(site.world, site.settings, print, plan, replace_live=False, prepare=pytest.fail)
+
+
+def test_the_confirmation_of_a_proved_move_does_not_cover_an_unproved_one(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    """With --cluster the member plans twice, and the old region may answer only the first time."""
+    plan = choose_from(site.buckets.copy.store, site)
+    plans = (plan._replace(last_stop_proved=proved) for proved in (True, True, False))
+    monkeypatch.setattr(planning, "plan_restore", lambda *_: next(plans))
+    monkeypatch.setattr(recovery_prompt, "describe_restore_effect", lambda *_: "restores")
+    monkeypatch.setattr(restore_command, "load_command_settings", lambda _: site.settings)
+    monkeypatch.setattr(restore_command, "build_world", lambda _: site.world)
+    monkeypatch.setattr(restore_command, "open_backup_buckets", lambda _: site.buckets)
+    monkeypatch.setattr(restore_command, "open_selected_repository", lambda _: (site.settings, site.buckets.copy))
+    monkeypatch.setattr(restore_command, "start_generation_and_back_up", lambda *_: 0)
+    confirmed: list[str] = []
+    options = parser.parse_command_line(["restore", "--planned-move", "--of", "c"])
+    options.operator = SimpleNamespace(confirm=lambda effect, essentials, zxid: confirmed.append(essentials))
+    for _ in range(3):
+        restore_command.restore(options)
+    assert confirmed[0] == confirmed[1] != confirmed[2]
+
+
+@pytest.mark.parametrize("counters", [(), (CounterAdvance("/a", 1, 1),)], ids=["at once", "after its counter"])
+def test_an_acl_that_a_client_has_changed_meanwhile_is_not_overwritten(counters: tuple[CounterAdvance, ...]) -> None:
+    def set_acls(path: str, acls: object, version: int) -> None:
+        if version not in (-1, 4):
+            raise BadVersionError
+
+    client = SimpleNamespace(set_acls_async=set_acls)
+    session: Any = SimpleNamespace(client=client, reset_deadline=lambda: None, await_result=lambda result: result)
+    past = (Acl(31, "world", "anyone"),)
+    plan = SubtreePlan((), (), (AclChange("/a", past, remove_create_permission(past), version=3),), (), counters, ())
+    with pytest.raises(StaleState, match="changed by a client"):
+        list(PlanWriter(plan, 1000, ServerCapacity()).write(session))
