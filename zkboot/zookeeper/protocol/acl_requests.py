@@ -37,7 +37,7 @@ class NodeAcls(AclsApi):
         return lost_acls.find_paths_with_lost_acls(self._settings)
 
     def read_acls(self, address: str, paths: Sequence[str]) -> dict[str, ServedAcl]:
-        acls = {}
+        acls: dict[str, ServedAcl] = {}
         with self._open_super_session(address) as session:
             session.await_result(session.client.sync_async("/"))
             for start in range(0, len(paths), READS_IN_FLIGHT):
