@@ -189,3 +189,12 @@ def test_a_prune_keeps_the_backups_of_a_cluster_with_another_name(member: Member
         member.run(tasks.run_manual_backup)
     member.configure(keep_count=1, keep_days=0)
     assert not prune.plan_prune(member.world, member.buckets.primary, member.settings._replace(cluster="other")).backups_to_delete
+
+
+def test_a_prune_keeps_the_backup_with_which_the_streams_window_begins(member: Member) -> None:
+    member.bucket.put(segments.build_segment_key(STREAMS_PREFIX, OWN, E1, E1 + 1, 1), b"")
+    for _ in range(2):
+        member.write()
+        member.run(tasks.run_manual_backup, 5 * DAY)
+    member.configure(keep_count=1, keep_days=2, stream_days=2)
+    assert not prune.plan_prune(member.world, member.buckets.primary, member.settings).backups_to_delete

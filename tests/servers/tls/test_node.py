@@ -185,3 +185,12 @@ def test_zkboot_trusts_no_server_that_a_clients_ca_has_signed(node: TlsNode, ssm
     (members,) = cas.filter_by_purpose(ca_parameters.MEMBER_CA_PURPOSE)
     assert x509.load_pem_x509_certificates(Path(options["ca"]).read_bytes()) == [members.certificate]
     assert options["check_hostname"]
+
+
+def test_no_new_authorities_are_made_while_clients_have_a_file_of_the_lost_ones(
+    node: TlsNode, ssm: FakeSsm, tmp_path: Path
+) -> None:
+    del ssm.held["/zkboot/orders/ca"]
+    with pytest.raises(UnknownFact, match="is missing"):
+        TlsNode(tmp_path, ssm, "10.0.0.2").tls.prepare_for_stage(TlsStage.TLS_ONLY)
+    assert "/zkboot/orders/ca" not in ssm.held
