@@ -55,6 +55,18 @@ def unlink_folders(app: Sphinx, document: nodes.document) -> None:
             link.replace_self([*link.children, nodes.Text("" if link.astext() in path else f" ({path} in the checkout)")])
 
 
+def rank_emergencies_first(app: Sphinx, document: nodes.document) -> None:
+    """Make the section of an alarm the first result of a search for its name, and likewise the page on `halted:` messages."""
+    sections = list(document.findall(nodes.section))
+    targets = {}
+    if app.env.docname == "docs/alarms":
+        targets = {section[0].astext(): section for section in sections if isinstance(section[0][0], nodes.literal)}
+    elif app.env.docname == "docs/halted":
+        targets = {"halted:": sections[0]}
+    for words, section in targets.items():
+        section.append(addnodes.index(entries=[("single", words, section["ids"][0], "main", None)]))
+
+
 def add_front_page(app: Sphinx, error: Exception | None) -> None:
     if error is None:
         shutil.copy(app.outdir / "README.html", app.outdir / "index.html")
@@ -63,4 +75,5 @@ def add_front_page(app: Sphinx, error: Exception | None) -> None:
 def setup(app: Sphinx) -> None:
     app.connect("source-read", add_navigation)
     app.connect("doctree-read", unlink_folders)
+    app.connect("doctree-read", rank_emergencies_first)
     app.connect("build-finished", add_front_page)
