@@ -1,5 +1,6 @@
-"""What a restore checks if something changes between its plan and its first write."""
+"""What a restore or a deletion checks if something changes between its plan and its first write."""
 
+from contextlib import nullcontext
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -9,12 +10,13 @@ from kazoo.exceptions import BadVersionError
 
 from tests.unit.regions import OWN, Site, choose_from, make_copy_bucket, ran
 from tests.unit.streams import START_TIME
-from zkboot.cli import parser, recovery_prompt, restore_command
+from zkboot.cli import heap_commands, parser, recovery_prompt, restore_command
 from zkboot.errors import StaleState
 from zkboot.operator.preconditions import CommandRefused
-from zkboot.restore import execution, planning
+from zkboot.restore import execution, planning, znode_deletion
 from zkboot.restore.subtree_diff import AclChange, CounterAdvance, SubtreePlan, remove_create_permission
 from zkboot.restore.subtree_load import ServerCapacity
+from zkboot.restore.subtree_restore import LiveEnsemble
 from zkboot.restore.subtree_writer import PlanWriter
 from zkboot.zookeeper.file_formats.transactions import Acl
 
@@ -63,3 +65,23 @@ def test_an_acl_that_a_client_has_changed_meanwhile_is_not_overwritten(counters:
     plan = SubtreePlan((), (), (AclChange("/a", past, remove_create_permission(past), version=3),), (), counters, ())
     with pytest.raises(StaleState, match="changed by a client"):
         list(PlanWriter(plan, 1000, ServerCapacity()).write(session))
+
+
+def test_the_confirmation_of_a_deletion_does_not_cover_a_new_znode(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    czxids = iter([1, 1, 2])
+    monkeypatch.setattr(heap_commands, "load_command_settings", lambda _: site.settings)
+    monkeypatch.setattr(heap_commands, "build_world", lambda _: site.world)
+    monkeypatch.setattr(LiveEnsemble, "from_settings", lambda *_: SimpleNamespace(open_session=nullcontext))
+    monkeypatch.setattr(znode_deletion, "read_subtree", lambda _, path: znode_deletion.Subtree(path, next(czxids), 1))
+    asked: list[str] = []
+
+    def decline(effect: str, essentials: str, zxid: None) -> None:
+        asked.append(essentials)
+        raise CommandRefused("declined")
+
+    options = parser.parse_command_line(["delete", "/a"])
+    options.operator = SimpleNamespace(confirm=decline)
+    for _ in range(3):
+        with pytest.raises(CommandRefused):
+            heap_commands.delete(options)
+    assert asked[0] == asked[1] != asked[2]

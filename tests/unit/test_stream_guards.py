@@ -14,7 +14,7 @@ from tests.unit.streams import EMPTY_MANIFEST_FIELDS
 from zkboot.backup.catalogue import BackupEntry
 from zkboot.model import ClusterIdentity
 from zkboot.settings.keys import Aws, Backup, Node, Settings
-from zkboot.stream import compaction, log_shipping, segments
+from zkboot.stream import compaction, log_shipping, segments, upload_progress
 from zkboot.stream.lineage_markers import LineageMarker, build_marker_key
 
 E1 = 1 << 32
@@ -81,3 +81,10 @@ def test_no_heartbeat_denies_writes_that_the_log_lacks(tmp_path: Path, monkeypat
     voter = Voter(tmp_path)
     voter.ship(E1 + 5)
     assert len(voter.list_segments()) == 1
+
+
+def test_the_purge_goes_by_the_bucket_that_is_furthest_behind(tmp_path: Path) -> None:
+    progress = upload_progress.UploadProgress(f"{tmp_path}/run", bucket_count=2)
+    progress.record_upload(1, zxid=3)
+    progress.record_upload(0, zxid=7)
+    assert upload_progress.read_last_uploaded_zxid(f"{tmp_path}/run") == 3
