@@ -28,7 +28,8 @@ def test_a_newer_schema_is_read_only_by_a_reader_that_knows_it():
 
 def test_a_pause_of_a_newer_schema_is_unknown_and_not_over():
     store = ControlStore()
-    store.put(pause.pause_key("test"), b'{"schema": 2, "until": 0, "by": "x"}', "")
+    store.list = lambda prefix: store.objects
+    store.put(pause.pause_key("test"), b'{"schema": 2, "until": 0, "by": "x"}', None)
     with pytest.raises(NewerSchema, match=r"pause\.json has schema 2.*upgrade zkboot on this node"):
         pause.read_pause(store, "test")
 

@@ -35,8 +35,8 @@ class PlanWriter:
     def write(self, session: Session) -> Iterator[int]:
         """Write the plan, and yield the number of writes after each request. Raises ZkbootError, StaleState, UnknownFact."""
         # ACLs come first, so that no client reads past data that it could not read then.
-        for step in (self._write_acls, self._write_znodes, self._raise_counters):
-            for count in step(session):
+        for write_part in (self._write_acls, self._write_znodes, self._raise_counters):
+            for count in write_part(session):
                 self.done += count
                 yield count
 

@@ -171,7 +171,7 @@ def test_the_settings_that_the_data_needs_are_named(place: BackupNode, tmp_path:
     with monkeypatch.context() as old:
         options = (
             f"-Djute.maxbuffer=4000000 -Dzookeeper.authProvider.1={SASL_PROVIDER_CLASS} "
-            "-Dzookeeper.snapshot.compression.method=snappy"
+            f"-Dzookeeper.snapshot.compression.method=snappy -Dorg.xerial.snappy.tempdir={tmp_path}"
         )
         old.setenv("JAVA_TOOL_OPTIONS", options)
         data = older.make_data_dir(zookeeper_home() / "lib", tmp_path / "old", more, snap_count=20)

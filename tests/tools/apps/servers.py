@@ -108,7 +108,7 @@ class Kafka(Store):
         with self.place.operator() as client:
             address, _ = client.hosts[0]
             before = read_kafka_counters(client)
-            subprocess.run([sys.executable, "-c", script.replace("zk.orders.internal", address)], check=True)
+            subprocess.run([sys.executable, "-c", script.replace("zk.orders.internal", address)], check=True, timeout=300)
             # Kafka itself does not show a counter that was not raised: it also comes through these faults without that step.
             if not_raised := [name for name, value in read_kafka_counters(client).items() if value <= before[name]]:
                 raise Failed(f"the manual's script has not raised {', '.join(not_raised)}")

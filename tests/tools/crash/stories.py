@@ -111,6 +111,8 @@ ELSEWHERE = {
     "delete merged parts": "tests/unit/test_stream_compaction.py ends a merge at every moment",
     "delete segments": "the next prune deletes what is left",
     "add stream": "the next drill begins with an empty folder",
+    "rewrite ACLs": "each ACL is one compare-and-set, and the next cycle finds those that are still lost",
+    "request restart": "the restart is a precaution: if the server drops an ACL later, a cycle finds and repairs it",
 }
 
 

@@ -9,7 +9,7 @@ from zkboot.cli import parser
 
 @pytest.mark.parametrize(
     ("typed", "offered"),
-    [("rese", "reseed"), ("--json status --w", "--watch --wait"), ("authority r", "renew"), ("backup", "backup backups")],
+    [("rese", "reseed"), ("--json status --w", "--watch --wait"), ("authority r", "renew replace"), ("backup", "backup backups")],
 )
 def test_bash_offers(typed: str, offered: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert parser.run_command_line(["completion", "bash"]) == 0
