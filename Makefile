@@ -20,7 +20,7 @@ not_in_lab = $(if $(call on,LAB),$(error make $@ acts on your AWS account and ta
 
 .PHONY: help
 help: ## List the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-10s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 .PHONY: venv
 venv: ## Create .venv from the locked dependencies, if it is missing or the lock has changed
@@ -134,6 +134,10 @@ mutants: venv ## Break the code that protects data, and list what no quick test 
 	@UV_CACHE_DIR=$${XDG_CACHE_HOME:-$$HOME/.cache}/zkboot/uv $(VENV)/bin/uv run --quiet --no-project --python $(VENV)/bin/python \
 	    --with mutmut==3.10.0 python -m tests.tools.mutants $(if $(call on,GUARDS),--guards) \
 	    $(call option,--seed,SEED) $(call option,--count,COUNT) $(call option,--only,ONLY)
+
+.PHONY: listed-guards
+listed-guards: venv ## Take out each check of tests/tools/mutants/listed_guards.toml, and require that its test fails; ONLY=terraform,upkeep/prune
+	@$(RUN) tests.tools.mutants.listed_guards $(call option,--only,ONLY)
 
 .PHONY: lint
 lint: venv ## Check rules and format (ruff), layers (import-linter), the names in docstrings, and types (mypy)
