@@ -43,7 +43,7 @@ if TYPE_CHECKING:
     from zkboot.backup.repository import BackupRepository
 
 
-@command(HelpGroup.BACKUPS, "zkboot backup", SCHEDULED_OPTION, on_member=MemberExecution(SsmDocument.OPERATE))
+@command(HelpGroup.BACKUPS, "zkboot backup --cluster orders", SCHEDULED_OPTION, on_member=MemberExecution(SsmDocument.OPERATE))
 def backup(options: Namespace) -> int:
     """Back up this node's data to the bucket, and verify the backup.
 
@@ -72,7 +72,13 @@ def backup(options: Namespace) -> int:
     return EXIT_DONE
 
 
-@command(HelpGroup.BACKUPS, "zkboot backups --json", *BACKUP_LOCATION_OPTIONS, OF_OPTION, *REMOTE_CLUSTER_OPTIONS)
+@command(
+    HelpGroup.BACKUPS,
+    "zkboot backups --cluster orders\nzkboot backups --copies --cluster orders",
+    *BACKUP_LOCATION_OPTIONS,
+    OF_OPTION,
+    *REMOTE_CLUSTER_OPTIONS,
+)
 def backups(options: Namespace) -> int:
     """List the backups.
 
@@ -107,7 +113,7 @@ def backups(options: Namespace) -> int:
 
 @command(
     HelpGroup.BACKUPS,
-    "zkboot verify 20261122T104700Z",
+    "zkboot verify --cluster orders\nzkboot verify 20261122T104700Z --cluster orders\nzkboot verify --drill --cluster orders",
     mutually_exclusive(BACKUP_NAME_ARGUMENT, LATEST_OPTION),
     option("--drill", "also run a drill: restore the backup to a scratch server, and compare its tree with the ensemble's"),
     SCHEDULED_OPTION,
@@ -171,7 +177,7 @@ def _select_backup_to_verify(options: Namespace, settings: Settings, repository:
 
 @command(
     HelpGroup.BACKUPS,
-    "zkboot prune --dry-run\nzkboot prune --of FORMER_CLUSTER_ID --copies --cluster orders",
+    "zkboot prune --dry-run --cluster orders\nzkboot prune --of FORMER_CLUSTER_ID --copies --cluster orders",
     option("--dry-run", "show which backups would be kept, and why; delete nothing"),
     option("--of CLUSTER_ID", "instead, delete all backups and the stream of this former cluster"),
     option("--copies", "with --of: delete them in the copy bucket (backup.copy_bucket)"),

@@ -11,7 +11,8 @@ from zkboot.text import escape_unprintable
 
 @command(
     HelpGroup.REPAIR,
-    "zkboot cleanup --cluster orders --region eu-west-1\nzkboot cleanup --cluster orders --dns-name zk.orders.internal --dry-run",
+    "zkboot cleanup --dry-run --cluster orders --region eu-west-1\n"
+    "zkboot cleanup --dns-name zk.orders.internal --cluster orders --region eu-west-1",
     option("--dns-name NAME", "the module's dns.name, if its records are in a hosted zone of your own", default=""),
     option("--dry-run", "list what would be deleted; delete nothing"),
     CONFIRM_OPTION,

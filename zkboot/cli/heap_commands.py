@@ -31,7 +31,7 @@ def _parse_heap_size(text: str) -> str:
 
 @command(
     HelpGroup.REPAIR,
-    "zkboot heap max --cluster orders\nzkboot heap 6g --cluster orders",
+    "zkboot heap max --cluster orders\nzkboot heap 2g --cluster orders",
     option("size SIZE", "such as 6g; max is the most that each instance's memory allows", type=_parse_heap_size),
     on_member=HEAP_ON_MEMBER,
 )

@@ -15,7 +15,7 @@ from zkboot.stream import search
 
 @command(
     HelpGroup.BACKUPS,
-    "zkboot history /configs/app",
+    "zkboot history /configs/app --cluster orders\nzkboot history /configs --below --since '2h ago' --cluster orders",
     ZNODE_PATH_ARGUMENT,
     option("--below", "include all znodes below PATH"),
     SINCE_OPTION,
@@ -54,7 +54,9 @@ def history(options: Namespace) -> int:
 
 @command(
     HelpGroup.BACKUPS,
-    "zkboot show /configs/app --at 2026-11-22T10:47:00Z",
+    "zkboot show /configs/app --cluster orders\n"
+    "zkboot show /configs/app --at 2026-11-22T10:47:00Z --cluster orders\n"
+    "zkboot show /configs/app --before 0x100000a31 --raw --cluster orders",
     ZNODE_PATH_ARGUMENT,
     mutually_exclusive(option("--at TIME|ZXID", "use the state right after this time or transaction"), BEFORE_OPTION),
     option("--raw", "print only the znode's data, byte for byte"),
@@ -100,7 +102,12 @@ def show(options: Namespace) -> int:
 
 
 @command(
-    HelpGroup.LOOK, "zkboot top --since '30m ago'", SINCE_OPTION, *BACKUP_LOCATION_OPTIONS, OF_OPTION, *REMOTE_CLUSTER_OPTIONS
+    HelpGroup.LOOK,
+    "zkboot top --cluster orders\nzkboot top --since '30m ago' --cluster orders",
+    SINCE_OPTION,
+    *BACKUP_LOCATION_OPTIONS,
+    OF_OPTION,
+    *REMOTE_CLUSTER_OPTIONS,
 )
 def top(options: Namespace) -> int:
     """Show the largest and fastest-growing subtrees, and who writes most.

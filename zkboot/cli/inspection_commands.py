@@ -53,7 +53,7 @@ def _parse_watch_interval(text: str) -> float:
 
 @command(
     HelpGroup.LOOK,
-    "zkboot status --cluster orders --wait",
+    "zkboot status --cluster orders\nzkboot status --live --cluster orders\nzkboot status --wait --cluster orders",
     mutually_exclusive(
         option(
             "--watch SECONDS",
@@ -138,7 +138,7 @@ def clusters(options: Namespace) -> int:
 
 @command(
     HelpGroup.LOOK,
-    "zkboot plan",
+    "zkboot plan --cluster orders\nzkboot plan --why --instance i-0d4 --cluster orders",
     option("--why", "also show why each earlier row of the decision table does not apply"),
     on_member=MemberExecution(SsmDocument.LOOK, "--why"),
 )
@@ -162,7 +162,9 @@ def plan(options: Namespace) -> int:
 
 @command(
     HelpGroup.LOOK,
-    "zkboot logs --cluster orders --region eu-west-1 --since 2h --follow",
+    "zkboot logs --cluster orders\n"
+    "zkboot logs --since '2h ago' --instance i-0d4 --cluster orders\n"
+    "zkboot logs --follow --cluster orders --region eu-west-1",
     option("--since WHEN", "begin at this time, such as 2026-11-22T07:16:02Z or '2h ago'; default: 1h ago", default="1h"),
     option("--until WHEN", "end at this time, written as for --since; default: now"),
     option("--all", "also show the routine messages of the servers and of cloud-init"),
@@ -202,7 +204,11 @@ def logs(options: Namespace) -> int:
     return EXIT_DONE
 
 
-@command(HelpGroup.LOOK, "zkboot config --set zookeeper.tick_time=1000", on_member=MemberExecution(SsmDocument.LOOK))
+@command(
+    HelpGroup.LOOK,
+    "zkboot config --cluster orders\nzkboot config --set zookeeper.tick_time=1000",
+    on_member=MemberExecution(SsmDocument.LOOK),
+)
 def config(options: Namespace) -> int:
     """Show every setting and where it comes from.
 

@@ -124,7 +124,10 @@ def _rotate_password_and_restart(options: Namespace) -> int:
 
 @command(
     HelpGroup.REPAIR,
-    "zkboot client issue kafka --cluster orders\nzkboot client replace kafka --cluster orders",
+    "zkboot client list --cluster orders\n"
+    "zkboot client issue kafka --cluster orders\n"
+    "zkboot client replace kafka --cluster orders\n"
+    "zkboot client revoke kafka --cluster orders",
     option("task issue|list|replace|revoke", "what to do", choices=["issue", "list", "replace", "revoke"]),
     option(
         "name NAME", "the application's name; `shared` names the certificate that all clients can share", nargs="?", default=""
@@ -211,7 +214,7 @@ def client(options: Namespace) -> int:
     return EXIT_DONE
 
 
-@command(HelpGroup.REPAIR, "zkboot reload", on_member=MemberExecution(SsmDocument.OPERATE))
+@command(HelpGroup.REPAIR, "zkboot reload --cluster orders", on_member=MemberExecution(SsmDocument.OPERATE))
 def reload(options: Namespace) -> int:
     """Make all members reload the CAs and client certificates.
 

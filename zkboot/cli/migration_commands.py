@@ -43,7 +43,7 @@ def _parse_host(text: str) -> str:
 
 @command(
     HelpGroup.REPAIR,
-    "zkboot adopt --through 10.0.0.5",
+    "zkboot adopt --check\nzkboot adopt --through 10.0.0.5",
     CONFIRM_OPTION,
     option("--through ADDRESS", "the address of a serving member of an ensemble that was built without zkboot", type=_parse_host),
     option("--check", "while the old server still runs: print the obstacles and the settings to use, and change nothing"),

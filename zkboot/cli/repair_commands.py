@@ -38,7 +38,7 @@ NEW_GENERATION_OPTIONS = (
 
 @command(
     HelpGroup.REPAIR,
-    "zkboot pause --for 2h",
+    "zkboot pause --cluster orders\nzkboot pause --for 2h --cluster orders",
     option(
         "--for TIME", "how long the pause lasts, from 1m to 1d; default: 1h", dest="seconds", type=parse_duration, default=3600.0
     ),
@@ -62,7 +62,7 @@ def pause(options: Namespace) -> int:
     return EXIT_DONE
 
 
-@command(HelpGroup.REPAIR, "zkboot resume", *REMOTE_CLUSTER_OPTIONS)
+@command(HelpGroup.REPAIR, "zkboot resume --cluster orders", *REMOTE_CLUSTER_OPTIONS)
 def resume(options: Namespace) -> int:
     """End the pause; every node continues within a minute."""
     from zkboot.loop import pause
@@ -78,7 +78,7 @@ def _describe_requester(options: Namespace) -> str:
     return f"{os.uname().nodename} by {os.environ.get('USER', 'a pipeline')}" if options.cluster else ""
 
 
-@command(HelpGroup.REPAIR, "zkboot leave", on_member=MemberExecution(SsmDocument.OPERATE))
+@command(HelpGroup.REPAIR, "zkboot leave --instance i-0d4 --cluster orders", on_member=MemberExecution(SsmDocument.OPERATE))
 def leave(options: Namespace) -> int:
     """Take this node out of the ensemble and stop its server.
 
@@ -92,7 +92,7 @@ def leave(options: Namespace) -> int:
 
 @command(
     HelpGroup.REPAIR,
-    "zkboot reseed",
+    "zkboot reseed --cluster orders\nzkboot reseed --replace-live --instance i-0d4 --cluster orders",
     *NEW_GENERATION_OPTIONS,
     on_member=MemberExecution(SsmDocument.RESCUE, "--confirm --replace-live --abort"),
 )
@@ -110,7 +110,7 @@ def reseed(options: Namespace) -> int:
 
 @command(
     HelpGroup.REPAIR,
-    "zkboot create --accept-data-loss",
+    "zkboot create --accept-data-loss --cluster orders",
     *NEW_GENERATION_OPTIONS,
     option("--accept-data-loss", "required: confirms that all data may be lost"),
     on_member=MemberExecution(SsmDocument.RESCUE, "--confirm --replace-live --abort --accept-data-loss"),

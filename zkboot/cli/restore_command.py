@@ -38,6 +38,7 @@ if TYPE_CHECKING:
 
 @command(
     HelpGroup.BACKUPS,
+    "zkboot restore --path /configs/app --before '10m ago' --dry-run --cluster orders\n"
     "zkboot restore --path /configs/app --before '10m ago' --cluster orders\n"
     "zkboot restore --before 2026-11-22T10:47:00Z --replace-live --cluster orders\n"
     "zkboot restore --from s3://orders-copies/backups/orders/ --rehearsal --cluster orders --region eu-central-1",
