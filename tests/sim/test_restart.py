@@ -151,3 +151,11 @@ def test_the_last_step_of_a_round_is_interrupted(directed: Director, nodes: list
         directed.run(30)
         leader.aws = True
     switched(directed, 3)
+
+
+@pytest.mark.parametrize("nodes", [1], indirect=True)
+def test_restarts_in_quick_succession_are_no_crash_loop(directed: Director, nodes: list[Node], stopped: list[Node]) -> None:
+    for _ in range(3):
+        typed(nodes[0])
+        directed.wait(lambda: not any(directed.record().restart) and directed.serves(*nodes), "it has restarted")
+    assert len(stopped) == 3 and nodes[0].world.disk.load_node_state()["starts"] == 1

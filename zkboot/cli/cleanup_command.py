@@ -51,7 +51,7 @@ def cleanup(options: Namespace) -> int:
         log(f"  {description}")
     if options.dry_run:
         return EXIT_DONE
-    effect = f"deletes this rest of {cluster} for good. After a reinstall, all clients then need new certificates"
+    effect = f"deletes what is left of {cluster} for good. After a reinstall, all clients then need new certificates"
     confirm_with_cluster_name(options, Settings(options.cluster, aws), effect)
     if leftovers.find_leftovers(aws, options.cluster, dns_name) != found:
         raise StaleState("nothing was deleted, because the list has changed meanwhile", "run the command again")

@@ -61,9 +61,8 @@ def format_history(history: ZnodeHistory, below: bool, hints: HintRewriter = NO_
     lines += describe_history_coverage(history)
     if last_event.session is not None and not last_event.cause:
         audit = "With the audit log on (docs/audit.md#who-changed-a-znode)"
-        lines.append(
-            f"{audit}, `session={_format_session_id(last_event.session)}` in `zkboot logs --all` has the user and address."
-        )
+        logs = hints.rewrite_text("`zkboot logs --all`")
+        lines.append(f"{audit}, `session={_format_session_id(last_event.session)}` in {logs} has the user and address.")
     return "\n".join([*lines, *_suggest_restore_points(history, hints)])
 
 

@@ -104,7 +104,9 @@ def _rotate_password_and_restart(options: Namespace) -> int:
         raise UsageError("the nodes' role may not change the super password", "use your own credentials, and add --cluster NAME")
     settings = load_command_settings(options)
     log = make_logger(options)
-    confirm_with_cluster_name(options, settings, "replaces the super password, and restarts all servers one after the other")
+    confirm_with_cluster_name(
+        options, settings, f"replaces the super password, and restarts all servers. {rolling.OUTAGE_WARNING}"
+    )
     facts = gather_cluster_facts(settings)
     pending = [str(facts.pause)] if facts.pause else cluster_health.list_unmet_wait_conditions(facts)
     if pending:

@@ -83,7 +83,8 @@ def leave(options: Namespace) -> int:
     """Take this node out of the ensemble and stop its server.
 
     This does by hand what zkboot does when Auto Scaling terminates an instance. If the ensemble would lose its quorum, the
-    command waits. Recovery lets this node join again within a minute. To keep it out, run `zkboot pause` first.
+    command waits, so it needs three or more voters. Recovery lets this node join again within a minute. To keep it out, run
+    `zkboot pause` first.
     """
     from zkboot.loop import cycle_commands
 

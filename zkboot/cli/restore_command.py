@@ -190,8 +190,10 @@ def _export_to_folder(options: Namespace) -> int:
 def _restore_subtree(options: Namespace, settings: Settings) -> int:
     from zkboot.restore import subtree_restore
 
-    if options.before is None or options.abort or options.replace_live or options.adopt_cluster_id:
-        raise UsageError("--path needs --before, and does not work with --abort, --replace-live or --adopt-cluster-id")
+    if options.before is None:
+        raise UsageError("--path needs --before", "add a time such as --before '10m ago'; `zkboot history PATH` has the changes")
+    if options.abort or options.replace_live or options.adopt_cluster_id:
+        raise UsageError("--path does not work with --abort, --replace-live or --adopt-cluster-id")
     if options.place is not None or options.as_of is not None or options.of is not None or options.planned_move:
         raise UsageError("--path uses the cluster's own backups:", "remove --from, --as-of, --of and --planned-move")
     path = subtree_restore.validate_path(options.path)

@@ -27,7 +27,7 @@ def replace_client_key(options: Namespace) -> int:
     key_replacement.require_replaceable_key(store, settings.cluster, options.name)
     effect = (
         f"replaces the key {options.name} in {settings.aws.region}, and restarts all servers one after the other."
-        " Clients with that key cannot connect until they have the new file"
+        f" {rolling_restart.OUTAGE_WARNING}. Clients with that key cannot connect until they have the new file"
     )
     confirm_with_cluster_name(options, settings, effect)
     with _warn_if_unfinished():
@@ -48,7 +48,7 @@ def replace_all_keys(options: Namespace) -> int:
     key_replacement.require_tls(store, settings.cluster)
     effect = (
         f"replaces the CAs, all keys and the super password in {settings.aws.region}, and restarts all servers twice."
-        " NO CLIENT WITH TLS CAN CONNECT until it has its new file"
+        f" {rolling_restart.OUTAGE_WARNING}. NO CLIENT WITH TLS CAN CONNECT until it has its new file"
     )
     confirm_with_cluster_name(options, settings, effect)
     with _warn_if_unfinished():

@@ -222,6 +222,10 @@ def run_action_and_housekeeping(
             node_state.fields["halted"] = [decision.reason, str(error)]
             node_state.save()
         raise
+    if decision.action is Action.ROLLING_RESTART:
+        # Ordered restarts in quick succession are no crash loop.
+        node_state.fields["starts"] = 0
+        node_state.save()
     if decision_starts_server(view, decision):
         node_state.fields["starts"] = 1 + (
             observation.rapid_starts if node_state.seconds_since("started") < observation.limits.start else 0

@@ -23,6 +23,7 @@ from zkboot.settings.keys import Settings
 from zkboot.steps import step
 from zkboot.world import StateStore, World
 
+OUTAGE_WARNING = "With one or two voters, nobody is served during a restart"
 RETRY_LATER_ADVICE = "see `zkboot status`, then run the command again"
 ELECTION_SECONDS = 1.0
 MIN_SESSION_TIMEOUT_SECONDS = 4  # a server grants no shorter session by default

@@ -14,7 +14,7 @@ from zkboot.model import Unknown
 from zkboot.restore.stream_continuity import StreamExtent
 from zkboot.text import escape_unprintable, format_duration, format_size, format_table, format_time
 
-TABLE_HEADER = ("backup", "age", "up to", "size", "archive", "mode", "verified", "")
+TABLE_HEADER = ("backup", "age", "up to", "size", "tarball", "mode", "verified", "")
 
 
 class BackupListing(NamedTuple):
