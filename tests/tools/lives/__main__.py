@@ -17,7 +17,7 @@ from tests.tools.report.code import digest
 from tests.tools.soak import end_with
 
 DEFAULT_COUNT = 10_000
-LIVES_PER_TASK = 10
+LIVES_PER_TASK = 3  # few, because Ctrl-C waits for the tasks that have begun
 
 
 class Result(NamedTuple):

@@ -62,6 +62,7 @@ class Holdings(NamedTuple):
 
     backups: list[Backup]
     streamed: set[State]
+    spare: set[State]  # in log tails and in a seed's old logs, which zkboot may use but need not
 
     def can_restore(self, state: State, before: float = float("inf")) -> bool:
         """Whether the stream leads to the state from a backup that was made before that time."""
@@ -95,17 +96,18 @@ class Oracle:
             and is_intact(f"{stem}.manifest.json", f"{stem}.manifest.json")
         ]
         streamed: set[State] = set()
+        spare: set[State] = set()
         folder = STREAMS_PREFIX + cluster_id
         for key, content in bucket.objects.items():
-            if key.startswith(folder) and key.endswith(".gz") and is_intact(key, f"{key}.damaged"):
+            if key.startswith(folder) and key.endswith((".gz", ".rest")) and is_intact(key, f"{key}.damaged"):
                 # A seed uploads its old logs again. Of those, only the recent end of the generation before must be usable.
                 generation = int(key.split("/")[-2])
                 recent_ms = (bucket.clock.time - DAY) * 1000
                 for state in self.read_segment(bucket.originals.get(key, content)):
                     is_recent_end = state.time_ms > recent_ms and state.maker == (cluster_id, generation - 1)
-                    if is_recent_end or state.maker == (cluster_id, generation):
-                        streamed.add(state)
-        return Holdings(backups, streamed)
+                    is_streamed = key.endswith(".gz") and (is_recent_end or state.maker == (cluster_id, generation))
+                    (streamed if is_streamed else spare).add(state)
+        return Holdings(backups, streamed, spare)
 
     def read_segment(self, content: bytes) -> list[State]:
         if content not in self._segments:

@@ -111,6 +111,7 @@ def backups(life: Life, random: Random) -> None:
     if judge.is_rightly_refused(life, question, answer):
         return
     holdings = life.oracle.find_holdings(question.bucket, question.cluster.id, trusting=True)
+    holdings = holdings._replace(streamed=holdings.streamed | holdings.spare)
     rows = {row["name"]: row for row in answer.objects}
     for backup in holdings.backups:
         row = rows.get(backup.name, {})
