@@ -41,9 +41,13 @@ def test_a_longer_segment_stands_in_for_a_missing_one(cluster: Cluster) -> None:
         assert (chain.last_zxid, chain.gap_reason) == (log[1].zxid, "")
 
 
-def test_an_own_zxid_that_came_back_with_a_move_is_found_in_its_own_lineage(cluster: Cluster) -> None:
+@pytest.mark.parametrize("begins_epoch", [False, True])
+def test_an_own_zxid_that_came_back_with_a_move_is_found_in_its_own_lineage(cluster: Cluster, begins_epoch: bool) -> None:
+    if begins_epoch:
+        cluster.log, cluster.epoch = [], 2
+        cluster.write(2)
     upload_log_in_next_generation(cluster, parent_generation=0)
-    chain = find(cluster, RestorePoint(zxid=cluster.after + 1))
+    chain = find(cluster, RestorePoint(zxid=cluster.log[0].zxid))
     assert (chain.generation, chain.last_zxid, chain.gap_reason) == (1, cluster.after, "")
 
 
@@ -52,3 +56,13 @@ def test_only_a_time_after_the_end_of_a_generation_gets_its_warning(cluster: Clu
     upload_log_in_next_generation(cluster, parent_generation=1)
     assert "The stream of generation 1 ends" in find(cluster, RestorePoint(timestamp=ended_at + 1)).warning
     assert not find(cluster, RestorePoint(timestamp=ended_at - 1)).warning
+
+
+def test_a_segment_does_not_cover_what_its_restore_has_discarded(cluster: Cluster) -> None:
+    kept, discarded = cluster.log[:2], cluster.log[2:]
+    cluster.put(1, discarded[1].zxid, discarded[2:])
+    cluster.log = list(kept)
+    upload_log_in_next_generation(cluster, parent_generation=1)
+    chain = find(cluster, RestorePoint(zxid=discarded[-1].zxid))
+    assert chain.last_zxid == kept[-1].zxid
+    assert chain.gap_reason

@@ -60,9 +60,12 @@ def _find_cutoff_among(readable: Sequence[Segment], stream: Stream, restore_poin
         segment = min(longer, key=lambda other: other.after_zxid)
     last_included, first_excluded = _split_segment(stream, segment, restore_point)
     zxid = restore_point.zxid
-    if zxid and index and stream.is_from_other_cluster(segment.generation, zxid) and epoch_of(zxid) == epoch_of(end.zxid):
-        # A move back has brought this cluster's own transactions back, in a lineage that has no backup from before them.
-        return Cutoff(*end, zxid - 1)
+    if zxid and index and stream.is_from_other_cluster(segment.generation, zxid):
+        # A move back may have brought this cluster's own transactions back, in a lineage that has no backup from before them.
+        if epoch_of(zxid) == epoch_of(end.zxid):
+            return Cutoff(*end, zxid - 1)
+        if (last_included, first_excluded) == (end.zxid, zxid):
+            return Cutoff(*end)
     if first_excluded == restore_point.zxid:
         return Cutoff(segment.generation, last_included)
     if restore_point.zxid is not None:

@@ -260,16 +260,31 @@ class Stream:
             return b""
 
     def truncate_at_first_gap(self, spans: Iterable[Span]) -> list[Span]:
-        """Return the spans up to the first transaction that the listing lacks. No segment is read."""
+        """Return the spans up to the first transaction that the stream lacks. Mostly the listing is enough for that."""
         available: list[Span] = []
         for span in spans:
-            covering = [] if span.is_gap else segments.select_covering_segments(self.segments, span.after_zxid, span.last_zxid)
+            candidates = (self._cut_where_it_leaves(span, segment) for segment in self.segments)
+            covering = [] if span.is_gap else segments.select_covering_segments(candidates, span.after_zxid, span.last_zxid)
             reached_zxid = min(covering[-1].last_zxid, span.last_zxid) if covering else span.after_zxid
             if reached_zxid > span.after_zxid:
                 available.append(Span(span.after_zxid, reached_zxid))
             if reached_zxid < span.last_zxid:
                 break
         return available
+
+    def _cut_where_it_leaves(self, span: Span, segment: Segment) -> Segment:
+        """Return a segment that leads across a restore only up to its last transaction in the span's epoch.
+
+        Its key also encloses the transactions that this restore discarded, and a later restore may have brought those back.
+        """
+        if segment.after_zxid < span.last_zxid < epoch_start_of(segment.last_zxid) and any(
+            marker.generation <= segment.generation and segment.after_zxid <= marker.zxid < span.last_zxid
+            for marker in self.metadata.lineage_markers.values()
+        ):
+            with suppress(DamagedData):
+                ends = (block.last_zxid for block in self.read_segment_blocks(segment) if block.after_zxid < span.last_zxid)
+                return segment._replace(last_zxid=max(ends, default=segment.after_zxid))
+        return segment
 
     def find_generation(self, zxid: int) -> int:
         """Return the generation that made a transaction; 0 if the stream ends before it."""
