@@ -86,6 +86,8 @@ def is_rightly_refused(life: Life, question: Question, answer: Answer) -> bool:
         return False
     bucket = question.bucket
     life.counts["refusals"] += 1
+    if "is of a later epoch" in answer.text and all(hex(state.zxid) != question.point for state in question.holdings.streamed):
+        return True
     if bucket.is_reachable and not any(key.rpartition("/")[2] in answer.text for key in bucket.damage_read):
         require(not is_answerable(life, question), "needless refusal", f"the bucket can restore {question.expected}")
     return True

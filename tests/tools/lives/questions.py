@@ -129,6 +129,9 @@ def drill(life: Life, random: Random) -> None:
     cluster = life.cluster
     bucket = cluster.primary
     question = judge.ask_for_latest(cluster, bucket)
+    backed_up = [backup.state for backup in question.holdings.backups]
+    if backed_up and backed_up[-1] not in cluster.state.ancestry():
+        question = question._replace(expected=backed_up[-1], holdings=question.holdings._replace(backups=[]))
     answer = life.type("verify --drill --scheduled")
     if not bucket.is_reachable or not (answer.error or answer.state):
         return
