@@ -16,6 +16,7 @@ from tests.lab.laptop import CLUSTER, LOG_GROUP, SsmAgents, open_stack_region, r
 from tests.lab.on_call import type_block
 from tests.lab.region import BUCKET
 from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS
+from tests.lab.stage import Stage
 from tests.lab.tls import CONFIRM, run_zkboot_ok
 from zkboot.cli import request_sender
 
@@ -28,7 +29,8 @@ SETTINGS = {
 
 
 @pytest.fixture
-def zk(monkeypatch: pytest.MonkeyPatch, request: pytest.FixtureRequest) -> Iterator[Group]:
+def zk(stage: Stage, monkeypatch: pytest.MonkeyPatch, request: pytest.FixtureRequest) -> Iterator[Group]:
+    stage.close()  # one process can emulate only one region at a time
     with open_stack_region() as region, ship_metrics_to_log_group(region) as journal:
         SsmAgents(region, monkeypatch)
         size = getattr(request, "param", 1)

@@ -8,6 +8,7 @@ from tests.lab import ensemble
 from tests.lab.laptop import LOG_GROUP, SsmAgents, open_stack_region, run_zkboot_cli, ship_metrics_to_log_group
 from tests.lab.machines import Machine
 from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, assert_no_write_lost, read_cluster_record
+from tests.lab.stage import Stage
 from tests.lab.tls import CONFIRM, read_super_password, run_zkboot_ok
 
 WAIT = ("status", "--wait", "--timeout", "5m")
@@ -23,9 +24,10 @@ def is_super(machine: Machine, word: str) -> bool:
 
 
 @pytest.mark.long
-def test_one_command_renews_the_super_password(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_one_command_renews_the_super_password(stage: Stage, monkeypatch: pytest.MonkeyPatch) -> None:
     """An ACL hides the configuration. So each member needs the former password, too, until the leader has restarted."""
     settings = {"aws": {"log_group": LOG_GROUP}, "timing": {"recover_interval": 3}}
+    stage.close()  # one process can emulate only one region at a time
     with open_stack_region() as region, ship_metrics_to_log_group(region) as journal:
         SsmAgents(region, monkeypatch)
         zk = region.cluster(3, settings=settings, environment=lambda index: {"ZKBOOT_LAB_JOURNAL": journal})

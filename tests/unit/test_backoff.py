@@ -39,7 +39,7 @@ def test_a_member_that_is_taken_out_by_hand_does_not_say_that_it_is_terminated(m
     clock = SimpleNamespace(monotonic=lambda: next(now), sleep=lambda seconds: None)
     world = World(*(None,) * 5, clock, None)  # type: ignore[arg-type]
     assert cycle_commands.leave_and_stop(world, SETTINGS, lambda latest: said.append(latest.message)) == 3
-    assert all("`zkboot leave` takes out this instance, which stays until" in text for text in said)
+    assert all("an operator takes out this instance, which stays until" in text for text in said)
     assert "Auto Scaling" not in "".join(said) and said[-1].startswith("gave up after 1800 s: healthy")
 
 

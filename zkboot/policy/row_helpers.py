@@ -5,7 +5,7 @@ from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.terms import CONDITION_SERVER_NOT_SERVING
 
 TERMINATING_REASON = "Auto Scaling is terminating this instance"
-LEAVE_COMMAND_REASON = "`zkboot leave` takes out this instance"
+LEAVE_COMMAND_REASON = "an operator takes out this instance"
 WITHDRAW_SHUTDOWN_REPORT_REASON = (
     "this instance was shut down and runs again: it takes its last report back before it starts its server"
 )
