@@ -252,7 +252,10 @@ def the_leader_proves_a_new_generation(f: Facts, d: Decision) -> bool:
 
 @invariant()
 def who_serves_a_created_ensemble_is_let_in(f: Facts, d: Decision) -> bool:
-    """A launched instance is put into service if it serves as a member of a created and proved ensemble."""
+    """A launched instance is put into service if it serves as a member of a created and proved ensemble.
+
+    It must have read the reports, because they say whether the voters have reached its ports.
+    """
     mine = f.group.instances.get(f.me) if f.group else None
     ready = (
         f.member is not None
@@ -261,6 +264,7 @@ def who_serves_a_created_ensemble_is_let_in(f: Facts, d: Decision) -> bool:
         and f.serving
         and f.record is not None
         and f.record.state is GenerationState.CREATED
+        and not isinstance(f.seen.reports, Unknown)
     )
     ready = ready and (not f.is_canary or (f.canary_has_passed and not f.canary_is_unwanted))
     return (
