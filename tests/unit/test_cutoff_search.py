@@ -51,6 +51,13 @@ def test_an_own_zxid_that_came_back_with_a_move_is_found_in_its_own_lineage(clus
     assert (chain.generation, chain.last_zxid, chain.gap_reason) == (1, cluster.after, "")
 
 
+def test_a_backup_from_before_a_move_back_outlives_its_stream(cluster: Cluster) -> None:
+    cluster.bucket.delete_all(list(cluster.bucket.list(STREAMS_PREFIX).objects))
+    upload_log_in_next_generation(cluster, parent_generation=0)
+    chain = find(cluster, RestorePoint(zxid=cluster.after + 1))
+    assert (chain.generation, chain.last_zxid, chain.gap_reason) == (1, cluster.after, "")
+
+
 def test_only_a_time_after_the_end_of_a_generation_gets_its_warning(cluster: Cluster) -> None:
     ended_at = cluster.now
     upload_log_in_next_generation(cluster, parent_generation=1)

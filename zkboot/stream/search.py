@@ -102,8 +102,11 @@ def _find_chain(
 
 def _has_passed_cutoff(stream: Stream, backup: Manifest, cutoff: Cutoff, restore_point: RestorePoint) -> bool:
     """Whether a backup of this cluster is at least as near to the restore point as the stream comes."""
-    if backup.cluster_id != stream.metadata.cluster_id or (backup.generation, backup.last) < cutoff[:2]:
+    if backup.cluster_id != stream.metadata.cluster_id:
         return False
+    if (backup.generation, backup.last) < cutoff[:2]:
+        # The logs that a move back has brought along may be all that is left of the stream after this backup.
+        return restore_point.zxid == backup.last + 1 and stream.is_from_other_cluster(cutoff.generation, backup.last + 1)
     if restore_point.zxid is None:
         return True
     # A zxid is unique only within its lineage, so the zxid of another cluster cannot stand for a requested zxid.

@@ -96,7 +96,7 @@ def is_rightly_refused(life: Life, question: Question, answer: Answer) -> bool:
 def find_state(question: Question, zxid: int) -> State:
     """Return the state that an answer means by a zxid. The zxid of an import can also be one of the cluster's own."""
     had = [period.state for period in question.cluster.timeline.periods]
-    candidates = [*question.expected.ancestry(), *had, *question.cluster.state.ancestry()]
+    candidates = [*filter(set(had).__contains__, question.expected.ancestry()), *had, *question.expected.ancestry()]
     state = next((state for state in candidates if state.zxid == zxid), None)
     require(state, "wrong data", f"the cluster never had {zxid:#x}")
     assert state

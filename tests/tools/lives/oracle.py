@@ -97,16 +97,20 @@ class Oracle:
         ]
         streamed: set[State] = set()
         spare: set[State] = set()
+        inherited: set[State] = set()
+        recent_ms = (bucket.clock.time - DAY) * 1000
         folder = STREAMS_PREFIX + cluster_id
         for key, content in bucket.objects.items():
             if key.startswith(folder) and key.endswith((".gz", ".rest")) and is_intact(key, f"{key}.damaged"):
-                # A seed uploads its old logs again. Of those, only the recent end of the generation before must be usable.
                 generation = int(key.split("/")[-2])
-                recent_ms = (bucket.clock.time - DAY) * 1000
                 for state in self.read_segment(bucket.originals.get(key, content)):
-                    is_recent_end = state.time_ms > recent_ms and state.maker == (cluster_id, generation - 1)
-                    is_streamed = key.endswith(".gz") and (is_recent_end or state.maker == (cluster_id, generation))
-                    (streamed if is_streamed else spare).add(state)
+                    is_segment = key.endswith(".gz")
+                    (streamed if is_segment and state.maker == (cluster_id, generation) else spare).add(state)
+                    if is_segment and state.maker == (cluster_id, generation - 1) and state.time_ms > recent_ms:
+                        inherited.add(state)
+        # A seed uploads its old logs again. Of those, only the recent end of the generation before must be usable.
+        ends = dict(sorted((state.maker, state.zxid) for state in streamed))
+        streamed |= {state for state in inherited if state.zxid > ends.get(state.maker, state.zxid)}
         return Holdings(backups, streamed, spare)
 
     def read_segment(self, content: bytes) -> list[State]:
