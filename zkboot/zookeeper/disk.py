@@ -196,6 +196,7 @@ class NodeDisk:
         self, identity: ClusterIdentity, server_id: int, configuration: Configuration, epoch: int
     ) -> None:
         with files.os_errors_as_unknown_fact():
+            self._require_data_folders()
             self._quarantine.finish_pending_moves()
             disk = self._read_or_raise_unknown()
             if disk.state is not DiskState.DATA or disk.data is None:
@@ -245,6 +246,7 @@ class NodeDisk:
 
         The disk must be empty. With `allow_same_generation`, it may also hold data of exactly this generation.
         """
+        self._require_data_folders()
         self._quarantine.finish_pending_moves()
         disk = self._read_or_raise_unknown()
         is_usable = disk.state is DiskState.EMPTY or (

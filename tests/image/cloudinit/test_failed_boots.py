@@ -63,14 +63,12 @@ BOOTS = {
     ),
     "noregion": Boot(
         {"aws": {"region": "us-west-2"}},
-        in_vain(
-            r"no quorum seen, .* \(there is no Auto Scaling group noregion in us-west-2: correct aws\.group or aws\.region\)"
-        ),
+        in_vain(r"it is unknown .* \(there is no Auto Scaling group noregion in us-west-2: correct aws\.group or aws\.region\)"),
         1,
     ),
     "nogroup": Boot(
         {"aws": {"group": "other"}},
-        in_vain(r"no quorum seen, .* \(there is no Auto Scaling group other in eu-west-1: correct aws\.group or aws\.region\)"),
+        in_vain(r"it is unknown .* \(there is no Auto Scaling group other in eu-west-1: correct aws\.group or aws\.region\)"),
         1,
     ),
     "nosecret": Boot(
