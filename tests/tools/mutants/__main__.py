@@ -23,9 +23,9 @@ from tests.tools.mutants.tracing import ROOT, Trace, Tracer
 from tests.tools.report.code import digest
 from tests.tools.report.played import Results
 
-# The quick tests of these suites judge. They start no server, so a mutant that only a test on real servers notices lives here.
+# The quick tests of these suites judge. They start no ZooKeeper, so a mutant that only a test on real servers notices lives here.
 # Each has the kind of concurrency that coverage.py follows in it. With both at once, Python 3.11 can spin forever.
-JUDGES = {"unit": "thread", "sim": "greenlet"}
+JUDGES = {"unit": "thread", "sim": "greenlet", "servers/tls": "thread", "servers/remote": "thread", "servers/migrate": "thread"}
 # These play thousands of schedules. They would take most of the time of the tracing, and are too dear to judge a mutant.
 LEFT_OUT = (
     "tests/sim/test_agreement.py",
@@ -40,7 +40,7 @@ LEFT_OUT = (
 def run_pytest(plugin: object, judges: Iterable[str] = JUDGES) -> None:
     """Run pytest in a fork, so that the next run inherits no threads and no cached results."""
     paths = [str(ROOT / "tests" / judge) for judge in judges]
-    options = ["-qq", "--tb=no", "--disable-warnings", "-p", "no:cacheprovider", "--timeout=300", "-m", "not slow and not long"]
+    options = ["-qq", "--tb=no", "--disable-warnings", "-p", "no:cacheprovider", "--timeout=90", "-m", "not slow and not long"]
     with TemporaryDirectory(prefix="mutants-") as folder:
         arguments = [*options, f"--basetemp={folder}/tests", *(f"--ignore={ROOT / file}" for file in LEFT_OUT), *paths]
         process = get_context("fork").Process(target=lambda: sys.exit(pytest.main(arguments, plugins=[plugin])))
@@ -48,8 +48,10 @@ def run_pytest(plugin: object, judges: Iterable[str] = JUDGES) -> None:
         with suppress(KeyboardInterrupt):  # the fork gets it too, and ends first
             process.join()
         process.join()
-    if process.exitcode not in (pytest.ExitCode.OK, pytest.ExitCode.NO_TESTS_COLLECTED):
-        sys.exit("The run was stopped, or a test fails without a mutant. The next run continues here, and leaves that test out.")
+    if process.exitcode == pytest.ExitCode.TESTS_FAILED:
+        print("The tests that have failed without a mutant are left out, until their files change.", flush=True)
+    elif process.exitcode not in (pytest.ExitCode.OK, pytest.ExitCode.NO_TESTS_COLLECTED):
+        sys.exit("The run was stopped. The next run continues here.")
 
 
 def main() -> int:

@@ -57,15 +57,17 @@ class Judge:
     def judges_of(self, mutant: Mutant) -> list[Trace]:
         """Return the tests that execute the mutant's line, as many as fit into the CPU time and at least one.
 
-        The cheapest come first. Each further case of one test counts as dearer, so that its cases do not use up the time.
+        The tests that are named after the mutant's module come first, and then the cheapest. Each further case of one test counts
+        as dearer, so that its cases do not use up the time.
         """
+        own_file_ending = f"_{os.path.basename(mutant.file)}::"
         places: dict[str, int] = {}
         ranked = []
         for trace in self.traces:
             if trace.name in self.items and not set(mutant.lines).isdisjoint(trace.lines.get(mutant.file, ())):
                 function = trace.name.partition("[")[0]
                 places[function] = places.get(function, 0) + 1
-                ranked.append((places[function] * (trace.cpu_seconds + 0.01), trace))
+                ranked.append(((own_file_ending not in function, places[function] * (trace.cpu_seconds + 0.01)), trace))
         judges, total = [], 0.0
         for _, trace in sorted(ranked, key=lambda pair: pair[0]):
             if judges and total + trace.cpu_seconds > self.seconds:
