@@ -13,7 +13,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from tests.lab.zk_data import pack_log_entry, write_log, write_snapshot
+from tests.lab.zk_data import LOG_HEADER, pack_log_entry, write_log, write_snapshot
 from tests.unit.backups import NAME, make_manifest
 from zkboot.backup import file_selection, gzip_stream, tarball
 from zkboot.backup import manifest as manifests
@@ -454,3 +454,39 @@ def test_a_backup_waits_a_second_for_a_record_that_the_server_is_writing(data: P
 
     monkeypatch.setattr(file_selection.time, "sleep", sleep)
     assert written(data, wanted=11)[0].last == 11
+
+
+def test_zeros_in_the_middle_of_the_newest_log_are_not_its_end(data: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(file_selection, "RETRY_DELAY_SECONDS", 0)
+    with open(data / "log.9", "ab") as log:
+        log.write(pack_log_entry(30))
+    with pytest.raises(DamagedData):
+        written(data)
+
+
+def test_a_snapshot_that_is_rewritten_during_the_copy_is_not_sent(data: Path) -> None:
+    with file_selection.open_consistent_files(source(data), 11) as found:
+        write_snapshot(data, 6, fuzzy_end=8)
+        with pytest.raises(DamagedData, match=r"snapshot\.6: changed since"):
+            send(found)
+
+
+def test_a_tarball_must_reach_the_last_transaction_of_its_manifest(data: Path) -> None:
+    manifest, body = written(data)
+    with pytest.raises(DamagedData, match="by its manifest 0x6 to 0xc"):
+        check(manifest._replace(last=12), body)
+
+
+def test_a_tarball_must_reach_the_end_of_its_fuzzy_snapshot(tmp_path: Path) -> None:
+    write_snapshot(tmp_path, 6, fuzzy_end=9)
+    write_log(tmp_path, range(1, 9))
+    with pytest.MonkeyPatch.context() as careless_writer:
+        careless_writer.setattr(SequenceVerifier, "require_complete", lambda *_: None)
+        manifest, body = written(tmp_path)
+    with pytest.raises(DamagedData, match="reaches into 0x9"):
+        check(manifest, body)
+
+
+def test_a_log_with_only_its_header_is_left_out(data: Path) -> None:
+    (data / "log.c").write_bytes(LOG_HEADER + bytes(1000))
+    assert "version-2/log.c" not in check(*written(data))

@@ -75,3 +75,11 @@ def test_a_transaction_that_cannot_be_read_is_damage() -> None:
         list(block_of(Transaction(CREATE, b"")).iter_operations())
     with pytest.raises(DamagedData, match="type 99"):
         transactions.decode_effect(next(block_of(Transaction(99, b"")).iter_records()), "a log")
+
+
+@pytest.mark.parametrize("position", [-1, -6], ids=["the end byte", "the data"])
+def test_parsing_stops_before_a_record_with_one_wrong_byte(position: int) -> None:
+    first, second = jute.pack_log_entries(1, [jute.create("/a"), jute.set_data("/a", b"data")])
+    data = bytearray(first + second)
+    data[position] ^= 1
+    assert log_blocks.parse_blocks(bytes(data), 0)[1] == len(first)

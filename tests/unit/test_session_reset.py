@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab.zk_data import write_epochs, write_snapshot
+from tests.lab.zk_data import default_znodes, pack_tree, pack_znode, write_epochs, write_snapshot
 from tests.unit import jute
 from zkboot.model import ClusterIdentity, QuarantineEntry
 from zkboot.settings.keys import Node
@@ -79,3 +79,28 @@ def test_replaced_data_that_cannot_be_read_stops_no_restore_and_is_named(node: N
     fill(node.data_dir, jute.create("/queue"))
     (set_aside(node, "1-replaced", jute.create("/queue")) / f"snapshot.{E1:x}").unlink()
     assert "WARNING: sequence numbers that only the replaced data had may repeat" in rewound(node)[0]
+
+
+def test_the_last_log_keeps_its_writes(node: Node) -> None:
+    log = fill(node.data_dir, jute.create("/a")) / f"log.{E1 + 1:x}"
+    before = log.read_bytes()
+    rewound(node)
+    assert log.read_bytes() == before
+
+
+def test_containers_and_znodes_with_a_time_to_live_do_not_end_with_the_sessions(node: Node) -> None:
+    owners = {"/container": transactions.CONTAINER_OWNER, "/ttl": transactions.TTL_OWNER_FLAG | 5000, "/of-a-lost-session": 99}
+    znodes = [pack_znode(path, owner=owner) for path, owner in owners.items()]
+    write_snapshot(fill(node.data_dir, jute.create("/a")), E1, content=pack_tree(*default_znodes(b""), *znodes))
+    assert rewound(node)[2] == ["/of-a-lost-session"]
+
+
+def test_no_numbers_are_skipped_below_a_deleted_parent(node: Node) -> None:
+    fill(node.data_dir, jute.create("/made/a"), jute.delete("/made/a"), jute.delete("/made"))
+    assert not rewound(node)[3]
+
+
+def test_counters_that_fill_several_transactions_all_skip(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(session_reset, "MAX_MULTI_BYTES", 1)
+    fill(node.data_dir, jute.create("/a"), jute.create("/a/b"), jute.create("/made/c"))
+    assert {"/a", "/made"} <= rewound(node)[3].keys()

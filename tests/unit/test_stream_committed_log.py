@@ -84,3 +84,9 @@ def test_a_zxid_that_is_logged_twice_is_read_once(tmp_path: Path) -> None:
     write_log(tmp_path, [*of(E1, (1, 2, 3, 3, 4)), E2 + 1])
     batch = tail(tmp_path, E1 + 1).read_batch(E2 + 1)
     assert batch and (batch.after_zxid, batch.last_zxid, len(batch.payloads)) == (E1 + 1, E2 + 1, 4)
+
+
+def test_the_last_transaction_before_a_new_log_is_read(tmp_path: Path) -> None:
+    write_log(tmp_path, of(E1, range(1, 6)))
+    write_log(tmp_path, of(E1, range(6, 9)))
+    assert read(tail(tmp_path, E1 + 4), E1 + 8) == [(E1 + 4, E1 + 8)]

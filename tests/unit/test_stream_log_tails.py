@@ -7,6 +7,7 @@ import pytest
 from tests.lab import zk_data
 from tests.lab.stream import BACKUPS_PREFIX, STREAMS_PREFIX, make_node_backups
 from tests.unit.streams import SETTINGS, cluster_with_two_backups
+from zkboot.errors import UnknownFact
 from zkboot.model import ClusterIdentity
 from zkboot.settings.keys import Node
 from zkboot.stream import log_shipping
@@ -50,3 +51,12 @@ def test_a_seed_sends_what_the_former_stream_lacks_and_hardly_more(tmp_path: Pat
     batch, both = tail.read_batch(served), E1 + min(kept, 15)
     assert batch and both - 6 < batch.after_zxid <= both and batch.last_zxid == served
     assert len(batch.payloads) == E1 + kept - batch.after_zxid + 2
+
+
+def test_a_damaged_log_does_not_count_as_uploaded(tmp_path: Path) -> None:
+    log = zk_data.write_log(tmp_path / "version-2", range(E1 + 1, E1 + 21))
+    entry = zk_data.pack_log_entry(E1 + 18)
+    log.write_bytes(log.read_bytes().replace(entry, entry.replace(b"transaction", b"transection")))
+    settings = SETTINGS._replace(node=Node(data_dir=str(tmp_path), data_log_dir=str(tmp_path)))
+    with pytest.raises(UnknownFact):
+        make_node_backups(cluster_with_two_backups()[0].bucket, settings).upload_log_tail(ClusterIdentity("c", 1), 2, E1 + 20)

@@ -57,3 +57,9 @@ def test_a_shipper_goes_on_from_the_first_transaction_that_the_bucket_lacks() ->
     assert find_contiguous_end_zxid(of_others, 6) == find_contiguous_end_zxid(of_others, 12) == 12
     assert find_contiguous_end_zxid(of_others, 0) == 0, "only this server has those before 5"
     assert find_contiguous_end_zxid(of_others, 15) == 15 and find_contiguous_end_zxid([], 3) == 3
+
+
+def test_a_merge_does_not_make_old_data_look_current() -> None:
+    uploaded = segments.Segment(1, 0, 5, 1, "a key", written_at=100.0)
+    merged = uploaded._replace(server_id=segments.MERGED_SERVER_ID, written_at=9000.0)
+    assert segments.find_last_time_current([uploaded, merged], 5) == 100.0

@@ -127,6 +127,25 @@ def test_a_missing_volume_is_unknown_and_touches_nothing(folders: Folders) -> No
     assert os.listdir(folders.root / "volume") == []
 
 
+@pytest.mark.parametrize(
+    "act",
+    [
+        NodeDisk.quarantine_data,
+        lambda disk: disk.move_back_from_quarantine("an entry"),
+        lambda disk: disk.build_joiner(NEW, 1, THREE),
+        lambda disk: disk.build_seed_from_own_data(NEW, 1, ALONE, EPOCH),
+    ],
+)
+def test_an_interrupted_quarantine_is_not_finished_without_the_logs(tmp_path: Path, act: Callable[[NodeDisk], object]) -> None:
+    at = fill(mounted(Folders(tmp_path / "node", split=True)))
+    entries = quarantine.Quarantine(str(at.data), str(at.log), str(at.conf))
+    entries.begin_quarantining_data(OLD, 1, E1 + 9, 0.0, False)
+    (at.root / "logs").rename(at.root / "detached")
+    with pytest.raises(UnknownFact, match="not mounted"):
+        act(at.disk)
+    assert entries.find_unfinished_entry() is not None
+
+
 def test_a_missing_log_volume_is_unknown_and_a_blank_one_has_lost_the_log(tmp_path: Path) -> None:
     at = fill(mounted(Folders(tmp_path / "node", split=True)))
     (at.root / "logs").rename(at.root / "detached")
@@ -655,3 +674,16 @@ def test_a_damaged_disk_without_one_whole_transaction_is_archived_and_told(folde
     assert after.state is DiskState.EMPTY and after.archives == (made,)
     report = Report("i-1", "10.0.0.1", ReportedState.STOPPED, None, None, 0, None, after.archives)
     assert json_format.report_from_json(json_format.report_to_json(report), "a report").archives == (made,)
+
+
+def test_a_joiner_with_a_blank_volume_keeps_no_configuration_of_its_former_life(folders: Folders) -> None:
+    fill(folders)
+    for folder in {folders.data, folders.log}:
+        shutil.rmtree(folder)
+    folders.disk.build_joiner(NEW, 1, THREE)
+    assert not os.path.exists(pending_config.next_file_path(str(folders.conf)))
+
+
+def test_an_adopted_member_gets_the_ensembles_present_configuration(folders: Folders) -> None:
+    fill(folders).disk.adopt_data(OLD, 1, FOUR)
+    assert dynamic_config.read_committed(str(folders.conf)).servers == FOUR.servers

@@ -186,3 +186,11 @@ def test_a_record_that_is_too_short_for_a_transaction_does_not_end_a_tear(tmp_pa
     with pytest.raises(DamagedData) as raised:
         list(txnlog.read_log(str(path), LARGEST))
     assert not isinstance(raised.value, txnlog.TornLog)
+
+
+def test_a_repair_keeps_the_first_transaction_of_a_standalone_server(tmp_path: Path) -> None:
+    first, second = pack_log_entry(1), pack_log_entry(2)
+    log = tmp_path / "log.1"
+    log.write_bytes(LOG_HEADER + first + second[:20] + second + bytes(1000))
+    assert txnlog.repair_torn_log(str(log), f"{tmp_path}/repaired", LARGEST)
+    assert [entry.zxid for entry in txnlog.read_log(str(log), LARGEST)] == [1, 2]

@@ -101,3 +101,7 @@ def test_long_output_keeps_whole_lines_and_its_end() -> None:
 
 def test_an_instance_without_a_cluster_does_not_mean_this_node() -> None:
     assert "work only with --cluster" in run_zkboot_cli("reseed", "--instance", "i-2", cluster="").err
+
+
+def test_the_confirmation_of_another_effect_does_not_count() -> None:
+    assert "no longer the one that you have confirmed" in answer("rescue", "reseed", plan="0" * 64).err
