@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from tests.lab.zk_data import LOG_HEADER, VALID_ZNODES, pack_log_entry, pack_string, pack_tree, pack_znode, write_snapshot
+from tests.unit import jute
 from zkboot.backup import file_selection
 from zkboot.errors import DamagedData
 from zkboot.zookeeper.data import acl_repair, folder_contents
@@ -143,3 +144,9 @@ def test_a_backup_takes_the_sound_snapshot_although_a_write_arrives(tmp_path: Pa
     monkeypatch.setattr(acl_repair, "find_snapshots_missing_acls", write_and_search)
     with file_selection.open_consistent_files(file_selection.DataFolders(str(tmp_path), str(tmp_path), LARGEST), 0) as found:
         assert (found.verifier.snapshot_zxid, found.last_zxid) == (0, 3)
+
+
+def test_the_acl_history_of_a_znode_ignores_the_other_parts_of_its_multi(tmp_path: Path) -> None:
+    jute.write_log(tmp_path, 1, jute.create("/alone"), jute.multi(jute.create("/a"), jute.delete("/made")))
+    (acls,) = acl_repair.list_logged_acls("/alone", 1, str(tmp_path))
+    assert acls and acl_repair.list_logged_acls("/a", 2, str(tmp_path)) == [acls]

@@ -183,3 +183,18 @@ def test_ctrl_c_on_the_operators_machine_names_the_way_to_cancel(stack: Stack) -
     with pytest.raises(EndedBySignal) as ended:
         request_sender.run_command_on_member(options, ["restore"], options.definition.on_member)
     assert "`zkboot restore --abort` cancels it" in ended.value.remaining_work
+
+
+@pytest.mark.parametrize("answer", ["rehearsal", "clients-stay-here"])
+def test_a_purpose_that_is_typed_at_the_prompt_does_not_replace_a_serving_ensemble(stack: Stack, answer: str) -> None:
+    scope: Any = None
+    record = ClusterRecord(1, "", "new", scope, 3, GenerationState.CREATED, "", True, (3,), 0, {})
+    stack.patch.setattr(cluster_move, "plan_cycle", lambda *_: SimpleNamespace(observation=SimpleNamespace(record=record)))
+    stack.patch.setattr(preconditions, "explain_why_ensemble_may_serve", lambda *_: "the ensemble serves")
+    assert stack.type(answers=f"{answer}\ntest\n") == 1 and not stack.restore_count and not marked(stack.copies)
+
+
+def test_a_mistyped_id_marks_no_other_cluster_in_its_place(stack: Stack) -> None:
+    assert stack.type("--rehearsal", *CONFIRM) == 0
+    assert parser.run_command_line(["restore", "--clients-stay-here", "--of", "mistyped", *CONFIRM]) == 1
+    assert marked(stack.copies) == {"new"}
