@@ -73,3 +73,17 @@ def test_a_segment_does_not_cover_what_its_restore_has_discarded(cluster: Cluste
     chain = find(cluster, RestorePoint(zxid=discarded[-1].zxid))
     assert chain.last_zxid == kept[-1].zxid
     assert chain.gap_reason
+
+
+def test_a_later_import_does_not_stand_for_the_zxid_of_an_earlier_lineage(cluster: Cluster) -> None:
+    imported_zxid = cluster.log[-1].zxid
+    backup_ends = []
+    for generation in (2, 3):
+        cluster.bucket.put(lineage_markers.build_marker_key(STREAMS_PREFIX, "c", LineageMarker(generation, imported_zxid)), b"")
+        cluster.generation, cluster.epoch, cluster.log = generation, generation * 70_000, []
+        cluster.write(2)
+        cluster.back_up()
+        backup_ends.append(cluster.log[-1].zxid)
+    cluster.put(1, imported_zxid, cluster.log)
+    chain = find(cluster, RestorePoint(zxid=backup_ends[0] + 1))
+    assert (chain.generation, chain.last_zxid) == (2, backup_ends[0])

@@ -70,7 +70,10 @@ def _find_cutoff_among(readable: Sequence[Segment], stream: Stream, restore_poin
         return Cutoff(segment.generation, last_included)
     if restore_point.zxid is not None:
         is_between_generations = end.generation < segment.generation and epoch_of(restore_point.zxid) < epoch_of(first_excluded)
-        if end.zxid <= last_included < restore_point.zxid:
+        # The epochs between another cluster's data and the generation that adopted it belong to earlier lineages.
+        is_inherited = stream.is_from_other_cluster(segment.generation, last_included)
+        is_of_earlier_lineage = is_inherited and epoch_of(last_included) < epoch_of(restore_point.zxid) < epoch_of(first_excluded)
+        if end.zxid <= last_included < restore_point.zxid and not is_of_earlier_lineage:
             end = Position(segment.generation, last_included)
         if is_between_generations:  # the bucket does not show how many transactions a restore has discarded
             return Cutoff(*end, restore_point.zxid - 1)
