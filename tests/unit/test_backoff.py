@@ -170,3 +170,13 @@ def test_the_first_instance_goes_on_when_all_have_reported_and_the_others_when_t
         )
         backoff.sleep_between_cycles(world, SETTINGS, CycleResult(seen, Decision(13, Action.WAIT, ""), ""), 1)
         assert answers.pauses == 3, me
+
+
+@pytest.mark.parametrize("has_warning", [False, True])
+def test_a_healthy_cycle_after_a_change_is_logged_only_with_a_warning(has_warning: bool) -> None:
+    """A restore has no other cycle that is sure to see the loaded tree."""
+    logged: list[CycleResult] = []
+    log = cycle_commands.make_logger_skipping_redundant_healthy(logged.append)
+    log(CycleResult(None, Decision(1, Action.PROVE_QUORUM, ""), "proved"))
+    log(CycleResult(None, Decision(1, Action.HEALTHY, "", has_warning=has_warning), "healthy"))
+    assert logged[-1].message == ("healthy" if has_warning else "proved")

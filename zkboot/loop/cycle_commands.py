@@ -145,7 +145,7 @@ def make_logger_explaining_missing_instances(world: World, log: CycleLogger) -> 
 
 
 def make_logger_skipping_redundant_healthy(log: CycleLogger) -> CycleLogger:
-    """Wrap `log` so that it drops a `healthy` result right after a change.
+    """Wrap `log` so that it drops a `healthy` result right after a change, unless that result has a warning.
 
     The change was logged already, and `zkboot timers` prints the last line of a boot.
     """
@@ -153,7 +153,7 @@ def make_logger_skipping_redundant_healthy(log: CycleLogger) -> CycleLogger:
 
     def log_unless_redundant(result: CycleResult) -> None:
         nonlocal previous_action
-        if result.decision.action is not Action.HEALTHY or previous_action in IDLE_ACTIONS:
+        if result.decision.action is not Action.HEALTHY or previous_action in IDLE_ACTIONS or result.decision.has_warning:
             log(result)
         previous_action = Action.WAIT if result.nothing_done else result.decision.action
 

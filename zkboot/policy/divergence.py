@@ -23,6 +23,6 @@ def divergence_warning(view: ClusterView) -> str:
             f"server {view.own_server_id} has loaded a tree that does not match its digests from transaction "
             f"{view.observation.disk.mismatch:#x} on. Either a write is missing or changed, "
             "or the leader of that time computed wrong "
-            'digests: see "A drill failed, or a tree differs" in the manual. `zkboot restart` ends this warning'
+            "digests: see docs/diverged-data.md. `zkboot restart` ends this warning"
         )
     return ""

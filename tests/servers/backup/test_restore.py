@@ -94,7 +94,7 @@ def test_a_person_sees_how_far_it_is_and_a_log_does_not(
 def expect_taken_over(machine: Machine) -> None:
     """Check that the identity of another cluster is overwritten only if the data was restored from that cluster's backup."""
     server, taker, was = machine.server, ClusterIdentity("dec0de", 3), ClusterIdentity("c0ffee", 1)
-    with pytest.raises(ZkbootError, match="is cluster c0ffee, this node's data cluster dec0de"):
+    with pytest.raises(ZkbootError, match="names cluster c0ffee, not this one"):
         server.write_identity_znode(machine.address, PASSWORD, taker)
     server.write_identity_znode(machine.address, PASSWORD, taker, was)
     assert server.read_configuration_and_identity(machine.address).identity == taker
