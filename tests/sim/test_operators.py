@@ -9,6 +9,8 @@ from tests.lab.sim.files import DATA_VOLUME_FIELDS, Files
 from tests.lab.sim.node import Node
 from tests.lab.sim.simulation import Simulation
 from tests.sim.shared import leader_last, to_the_last_one
+from zkboot.errors import Halted
+from zkboot.loop.cycle import log_nothing
 from zkboot.model import ReportedState
 from zkboot.operator import forced_recovery
 from zkboot.record import json_format
@@ -243,4 +245,25 @@ def test_nodes_that_join_report_again_if_the_bucket_is_lost(directed: Director) 
     directed.run(60)
     sim.run_operator_command(seed, "reseed")
     directed.wait(lambda: directed.leads(seed), "it leads", 120)
+    directed.assert_recovers()
+
+
+def test_a_reseed_halts_and_names_the_member_that_does_not_stop(directed: Director) -> None:
+    seed, _, silent = directed.grow(3)
+    directed.sim.power_off(silent)
+    settings = seed.settings._replace(timing=seed.settings.timing._replace(bootstrap_timeout=60))
+    halts: list[str] = []
+
+    def reseed() -> None:
+        try:
+            forced_recovery.start_new_generation(seed.world, settings, log_nothing, "reseed", True)
+        except Halted as halt:
+            halts.append(str(halt))
+
+    directed.sim.command(seed, "reseed", reseed)
+    directed.wait(lambda: halts, "the command halts", 120)
+    assert halts[0].startswith(f"{silent.id} did not stop and report") and "`zkboot reseed --abort`" in halts[0]
+    assert directed.record().generation == 1
+    directed.sim.command(seed, "abort", lambda: forced_recovery.abort_intent(seed.world, settings))
+    directed.sim.boot(silent)
     directed.assert_recovers()

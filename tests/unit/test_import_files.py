@@ -6,6 +6,7 @@ import os
 import shutil
 import tarfile
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -174,6 +175,7 @@ def test_an_archive_that_is_larger_than_the_disk(tmp_path: Path, monkeypatch: py
     for path in (archive(tmp_path, ("log.1", bytes(200_000))), tmp_path / "log.1.gz"):
         with pytest.raises(NotEnoughDiskSpace, match=r"needs more room than .*node.state_dir"):
             find(path)
+        assert not list((tmp_path / "unpacked").iterdir())
 
 
 def test_a_compressed_file_that_cannot_be_loaded_here_fills_no_disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -183,3 +185,25 @@ def test_a_compressed_file_that_cannot_be_loaded_here_fills_no_disk(tmp_path: Pa
     with pytest.raises(NotEnoughDiskSpace):
         import_files.locate_or_extract_files(str(packed), None, str(tmp_path / "given"))
     assert not list((tmp_path / "given").iterdir())
+
+
+def test_a_disk_that_fills_during_the_extraction_keeps_room_for_the_server(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    log = tmp_path / "unpacked/log.1"
+    monkeypatch.setattr(files, "free_bytes", lambda folder: import_files.DISK_HEADROOM_BYTES + (0 if log.exists() else 100_000))
+    with pytest.raises(NotEnoughDiskSpace):
+        find(archive(tmp_path, ("log.1", LOG_HEADER + pack_log_entry(1))))
+    assert not log.read_bytes()
+
+
+def test_an_object_that_is_larger_than_the_disk_is_not_downloaded(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    body = io.BytesIO(bytes(200))
+    monkeypatch.setattr(files, "free_bytes", lambda folder: import_files.DISK_HEADROOM_BYTES + 100)
+    monkeypatch.setattr(import_files, "get_shared_clients", Mock())
+    monkeypatch.setattr(import_files, "get_object_or_none", lambda *_: {"ContentLength": 200, "Body": body})
+    with pytest.raises(NotEnoughDiskSpace):
+        import_files.download_from_s3(
+            settings=Settings("test", Aws("bucket")), url="s3://bucket/old.tar", folder=f"{tmp_path}/new"
+        )
+    assert body.tell() == 0 and not list((tmp_path / "new").iterdir())
