@@ -9,8 +9,9 @@ from tests.unit.regions import END, OWN, Away, Site, ran, send
 from tests.unit.streams import START_TIME
 from zkboot.model import DataLoss, GenerationOrigin
 from zkboot.monitoring.notices import Notice, read_notices
-from zkboot.upkeep import tasks
+from zkboot.upkeep import copy_ahead, tasks
 from zkboot.zookeeper.file_formats import data_files, transactions
+from zkboot.zxids import make_zxid
 
 RECOVERED_AT = START_TIME + 600
 
@@ -44,3 +45,14 @@ def test_the_notice_lasts_while_only_the_copy_has_the_writes(tmp_path: Path, mon
     else:
         send(copies, END + 8, data_files.CREATE_SESSION)
     assert not notice()
+
+
+def test_a_later_recovery_from_other_data_does_not_end_the_notice(tmp_path: Path) -> None:
+    copies = MemoryBucket()
+    site = Site("c", copies, tmp_path)
+    for bucket in (site.first, copies):
+        ran(bucket, OWN, START_TIME - 60)
+    send(copies, END + 8, transactions.SET_DATA)
+    site.record.losses = (DataLoss(3, RECOVERED_AT, END + 7),)
+    site.record.generation, site.record.origin = 4, GenerationOrigin(RECOVERED_AT + 60, make_zxid(70_000, 1), parent=3)
+    assert "generation 3 began without" in copy_ahead.describe_writes_left_in_copy(site.buckets, site.record, since=0)

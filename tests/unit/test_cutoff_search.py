@@ -87,3 +87,9 @@ def test_a_later_import_does_not_stand_for_the_zxid_of_an_earlier_lineage(cluste
     cluster.put(1, imported_zxid, cluster.log)
     chain = find(cluster, RestorePoint(zxid=backup_ends[0] + 1))
     assert (chain.generation, chain.last_zxid) == (2, backup_ends[0])
+
+
+def test_the_gap_before_a_zxid_that_came_back_with_a_move_ends_before_that_zxid(cluster: Cluster) -> None:
+    upload_log_in_next_generation(cluster, parent_generation=0)
+    chain = find(cluster, RestorePoint(zxid=cluster.log[2].zxid))
+    assert f"after {cluster.after:#x}, up to {cluster.log[1].zxid:#x}" in chain.gap_reason

@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from tests.lab.sample_cycle import RECORD, SERVING_OBSERVATION
 from tests.lab.stream import BACKUPS_PREFIX, make_repository
 from tests.unit.regions import OWN, Away, Site, make_copy_bucket, marked, ran, switch_stream_off
 from tests.unit.streams import START_TIME
@@ -198,3 +199,19 @@ def test_a_mistyped_id_marks_no_other_cluster_in_its_place(stack: Stack) -> None
     assert stack.type("--rehearsal", *CONFIRM) == 0
     assert parser.run_command_line(["restore", "--clients-stay-here", "--of", "mistyped", *CONFIRM]) == 1
     assert marked(stack.copies) == {"new"}
+
+
+def test_a_dry_run_does_not_approve_a_rehearsal_on_production(stack: Stack, capsys: pytest.CaptureFixture[str]) -> None:
+    stack.back_up()
+    assert stack.type("--rehearsal", "--of", "c", "--dry-run") == 1 and "counts as active" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(("is_rehearsal", "advice"), [(True, "that is a rehearsal"), (False, "check --region")])
+def test_a_refused_rehearsal_is_not_advised_to_take_the_clients(
+    stack: Stack, is_rehearsal: bool, advice: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    if is_rehearsal:
+        assert stack.type("--rehearsal", *CONFIRM) == 0
+    serving = SERVING_OBSERVATION._replace(record=RECORD._replace(cluster_id="new", intent=None))
+    stack.patch.setattr(cluster_move, "plan_cycle", lambda *_: SimpleNamespace(observation=serving))
+    assert stack.type("--rehearsal", *CONFIRM) == 1 and advice in capsys.readouterr().err

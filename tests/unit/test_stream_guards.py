@@ -8,6 +8,7 @@ import pytest
 
 from tests.lab.stream import BACKUPS_PREFIX, STREAMS_PREFIX, make_repository
 from tests.lab.zk_data import pack_log_entry, write_log
+from tests.unit import jute
 from tests.unit.backups import NAME, make_manifest
 from tests.unit.stand_ins import TimedBucket
 from tests.unit.streams import EMPTY_MANIFEST_FIELDS
@@ -88,3 +89,13 @@ def test_the_purge_goes_by_the_bucket_that_is_furthest_behind(tmp_path: Path) ->
     progress.record_upload(1, zxid=3)
     progress.record_upload(0, zxid=7)
     assert upload_progress.read_last_uploaded_zxid(f"{tmp_path}/run") == 3
+
+
+@pytest.mark.parametrize(("zxid", "is_sent"), [(E1 + 2, False), (2 * E1 + 1, True)])
+def test_a_session_waits_for_the_next_segment_unless_it_begins_an_epoch(tmp_path: Path, zxid: int, is_sent: bool) -> None:
+    voter = Voter(tmp_path)
+    voter.ship(E1 + 1)
+    voter.shipper.max_defer_seconds = 3600
+    jute.write_log(voter.log.parent, zxid, jute.open_session(9))
+    assert voter.ship(zxid)
+    assert any(segment.last_zxid == zxid for segment in voter.list_segments()) == is_sent

@@ -1,6 +1,7 @@
 """What is deleted when a server's disk fills."""
 
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -112,3 +113,10 @@ def test_nothing_is_deleted_if_the_operator_has_switched_the_purge_off(disk: Dis
     disk.write(5)
     disk.purge(disk.last)
     assert len(disk.has("snapshot")) == len(disk.has("log")) == 5
+
+
+def test_the_blocks_that_are_reserved_for_root_count_neither_as_used_nor_as_free(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("os.statvfs", lambda _: SimpleNamespace(f_blocks=100, f_bfree=40, f_bavail=20))
+    assert local_purge.measure_disk_usage(str(tmp_path)) == 0.75

@@ -2,8 +2,9 @@
 
 import pytest
 
-from tests.lab.stream import STREAMS_PREFIX, make_repository
+from tests.lab.stream import BACKUPS_PREFIX, STREAMS_PREFIX, make_repository
 from tests.unit.streams import Cluster, TimedTransaction
+from zkboot.backup.manifest import CURRENT_SUFFIX
 from zkboot.backup.repository import BackupRepository
 from zkboot.restore import stream_coverage
 from zkboot.restore.stream_verifier import verify_stream
@@ -175,3 +176,21 @@ def test_a_merge_marks_damage_and_the_next_merge_continues_after_it(cluster: Age
         compaction.merge_small_segments(cluster.repository, "c", lambda: None, print)
     assert damaged in cluster.bucket.objects and not later & cluster.bucket.objects.keys()
     assert read_history(cluster.repository) == ([make_zxid(1, 5), make_zxid(1, 6)], [(make_zxid(1, 2), make_zxid(1, 4))])
+
+
+def test_a_backup_that_was_still_current_at_the_point_needs_no_later_stream(cluster: AgedCluster) -> None:
+    point = RestorePoint(timestamp=cluster.now + 5)
+    cluster.bucket.delete(cluster.upload(3))
+    cluster.upload(2)
+    assert cluster.find(point).gap_reason
+    marker = f"{BACKUPS_PREFIX}{cluster.find(point).entry.name}{CURRENT_SUFFIX}"
+    cluster.bucket.put(marker, b"")
+    cluster.bucket.written[marker] = cluster.history[2].instant - 1
+    assert not cluster.find(point).gap_reason
+
+
+def test_a_backup_that_is_ahead_of_the_stream_is_no_gap(cluster: AgedCluster) -> None:
+    cluster.write(3)
+    cluster.back_up()
+    chain = cluster.find()
+    assert (chain.last_zxid, chain.gap_reason) == (make_zxid(1, 5), "")

@@ -30,16 +30,16 @@ def skip_to(counter: int) -> Transaction:
     return jute.multi(jute.create("/ids/zkboot-1", counter=counter), jute.delete("/ids/zkboot-1"))._replace(session=0)
 
 
-def find_counter(folder: Path, generations: list[list[Transaction]], mode: str = IMPORT_MODE) -> int:
+def find_counter(folder: Path, generations: list[list[Transaction]], mode: str = IMPORT_MODE, epoch: int = 1) -> int:
     """Return the counter that `/ids` needs. The generations continue a backup of another cluster, which had drawn 7 numbers."""
     bucket = MemoryBucket()
-    write_snapshot(folder / "version-2", make_zxid(1, 0))
-    jute.write_log(folder / "version-2", make_zxid(1, 1), jute.create("/ids"), draw(6))
+    write_snapshot(folder / "version-2", make_zxid(epoch, 0))
+    jute.write_log(folder / "version-2", make_zxid(epoch, 1), jute.create("/ids"), draw(6))
     backup = back_up_data_dir(bucket, folder, ClusterIdentity("0ld", 1))._replace(mode=mode)
     bucket.put(f"{BACKUPS_PREFIX}{backup.name}{MANIFEST_SUFFIX}", serialize_manifest(backup))
     marker = LineageMarker(2, backup.last, adopted_backup=backup.name)
     for generation, logged in enumerate(generations, 2):
-        first = make_zxid(1 + (generation - 1) * EPOCHS_PER_GENERATION, 1)
+        first = make_zxid(epoch + (generation - 1) * EPOCHS_PER_GENERATION, 1)
         last = first + len(logged) - 1
         key = segments.build_segment_key(STREAMS_PREFIX, IDENTITY._replace(generation=generation), marker.zxid, last, 1)
         bucket.put(key, segments.encode_segment(jute.pack_log_entries(first, logged)))
@@ -86,3 +86,7 @@ def test_one_branch_is_read_without_its_siblings_but_with_the_counter_of_its_par
     backup = back_up_data_dir(bucket, tmp_path)
     tree = past_znodes.read_subtree_from_backup(make_repository(bucket), backup, "/ids", branch="/ids/a").znodes
     assert list(tree) == paths[:3] and tree["/ids"].stat.children_ever_created == 7
+
+
+def test_the_epochs_before_an_import_count_as_no_skip(tmp_path: Path) -> None:
+    assert find_counter(tmp_path, [[SKIP, RESTORE_POINT, DELETION]], epoch=3 * EPOCHS_PER_GENERATION) == 7
