@@ -52,6 +52,7 @@ def test_a_joiner_does_not_enter_the_configuration_if_the_generation_has_changed
     joiner = directed.launch_another(2)
     directed.reach(joiner, "after start")
     context = observe(joiner)
+    assert node.files.committed is not None
     change = Reconfiguration((context.view.make_voter_entry(2, joiner.address),), (), node.files.committed.version)
     change_record(directed, generation=2)
     with pytest.raises(StaleState, match="record has just changed"):

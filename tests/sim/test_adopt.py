@@ -39,7 +39,7 @@ class Adoption:
         self.world: Any = self.node.world
         self.me = self.world.metadata.get_instance_identity()
         self.view = self.world.server.read_configuration_and_identity(self.other.address)
-        self.world.server.read_configuration_and_identity = lambda address: self.view
+        self.world.server.read_configuration_and_identity = lambda address: self.view  # type: ignore[method-assign]
         self.world.server.stop()
 
     def change_view(self, **fields: Any) -> None:
