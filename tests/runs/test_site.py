@@ -34,7 +34,7 @@ def browse(tmp_path_factory):
 
 
 def first_result(browse, words):
-    return re.search(r'<ul class="search".*?href="([^"]+)"', browse(f"search.html?q={quote(words)}"), re.DOTALL)[1]
+    return re.search(r'<ul [^>]*class="search".*?href="([^"]+)"', browse(f"search.html?q={quote(words)}"), re.DOTALL)[1]
 
 
 @pytest.mark.parametrize("alarm", sorted(read_alarm_names()))

@@ -81,5 +81,5 @@ def test_failed_chores_and_news_of_certificates_warn(name: str, fails: bool, mon
     )
     context = SimpleNamespace(decision=Decision(6, Action.HEALTHY, ""), settings=Settings("demo", Aws("bucket")))
     assert housekeeping_tasks.run_housekeeping(cast(Any, context), cast(Any, None)).warns == (
-        fails or name == "renew the certificate"
+        fails or name in ("renew the certificate", "repair lost ACLs")
     )

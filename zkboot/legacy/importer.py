@@ -17,8 +17,8 @@ def install_former_names() -> None:
     sys.meta_path.insert(0, FormerModuleFinder)
     for module_name, kept_names in releases.read_kept_names().items():
         _extend_module(import_module(module_name), sorted(kept_names))
-    members.add_former_members()
     in_place.add_former_variants()
+    members.add_former_members()
 
 
 class FormerModuleFinder:

@@ -13,7 +13,12 @@ from zkboot.node_protocols import DiskApi
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.table import Row
 from zkboot.restore.plans import RestoreRequest
+from zkboot.stream.point_in_time import RestorePoint
+from zkboot.stream.replay import Stream
+from zkboot.stream.segments import Segment
 from zkboot.zookeeper.disk import NodeDisk
+from zkboot.zookeeper.file_formats import data_files
+from zkboot.zookeeper.file_formats.transactions import decode_header
 
 
 def add_former_variants() -> None:
@@ -25,6 +30,8 @@ def add_former_variants() -> None:
         (Disk, "restored", False),
         (DiskApi, "accept_tree", _accept_tree),
         (NodeDisk, "accept_tree", _accept_tree),
+        (RestorePoint, "excludes_record", _excludes_record),
+        (Stream, "without_segment", _without_segment),
         (RestoreRequest, "place", None),
         (session.ClientCache, "authorities", _authorities),
         (session.ClientCache, "signing", _signing),
@@ -59,6 +66,17 @@ def _make_disk_constructor_of_0_10() -> Function:
 
 def _accept_tree(self: DiskApi) -> None:
     """Do nothing: a digest mismatch no longer keeps a server from starting, so there is nothing to accept."""
+
+
+def _without_segment(self: Stream, segment: Segment) -> Stream:
+    return self._derive(lambda listed: (other for other in listed if other != segment))
+
+
+def _excludes_record(self: RestorePoint, record: data_files.LogEntry) -> bool:
+    """Whether a restore to this point leaves the transaction out."""
+    if self.zxid is not None:
+        return record.zxid >= self.zxid
+    return self.timestamp is not None and decode_header(record).time_ms / 1000 >= self.timestamp
 
 
 def _open_session(clients: session.ClientCache) -> Any:

@@ -3,11 +3,11 @@
 The command lists all members in the cluster record. The members then restart by themselves (`zkboot.policy.rolling_restart`).
 """
 
-import json
 import math
 import secrets
 from collections.abc import Callable, Iterable
 
+from zkboot import versioned_json
 from zkboot.errors import StaleState, UnknownFact, ZkbootError
 from zkboot.loop import pause
 from zkboot.loop.fact_gathering import observe_cluster
@@ -89,7 +89,7 @@ def abort_rolling_restart(world: World, settings: Settings) -> str:
     record, etag = records.read_record(world.store, settings.cluster) or (None, "")
     if record is None or not record.restart.waiting:
         return "no `zkboot restart` is under way; restarts for TLS wait during `zkboot pause`"
-    note = json.dumps({"schema": 1, "revision": record.revision}).encode()
+    note = versioned_json.dump({"revision": record.revision}).encode()
     records.put_and_confirm(world.store, _build_abort_key(settings.cluster), note, read_last_abort(world.store, settings.cluster))
     _write_restart_to_record(world, settings, record._replace(restart=RollingRestart((), record.restart.current)), etag)
     return "the rolling restart is cancelled; a server that has not restarted keeps its super password"

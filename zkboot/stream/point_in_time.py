@@ -11,7 +11,6 @@ from zkboot.backup.manifest import Manifest
 from zkboot.backup.restore_source import RestoreSource
 from zkboot.stream.replay import Span, Stream
 from zkboot.zookeeper.file_formats import data_files
-from zkboot.zookeeper.file_formats.transactions import decode_header
 
 
 class RestorePoint(NamedTuple):
@@ -20,12 +19,6 @@ class RestorePoint(NamedTuple):
     text: str = ""  # as the operator typed it
     zxid: int | None = None
     timestamp: float | None = None  # seconds since 1970
-
-    def excludes_record(self, record: data_files.LogEntry) -> bool:
-        """Whether a restore to this point leaves the transaction out."""
-        if self.zxid is not None:
-            return record.zxid >= self.zxid
-        return self.timestamp is not None and decode_header(record).time_ms / 1000 >= self.timestamp
 
     def is_reached_at(self, zxid: int, timestamp: float) -> bool:
         """Whether a transaction with this zxid and time is at or after the point. For `LATEST`, every transaction counts."""

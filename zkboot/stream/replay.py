@@ -79,9 +79,6 @@ class Stream:
         self._lineages: dict[int, Stream] = {}
         self.found_damaged: set[Segment] = set()  # the segments that could not be read, here or in a derived stream
 
-    def without_segment(self, segment: Segment) -> "Stream":
-        return self._derive(lambda listed: (other for other in listed if other != segment))
-
     def with_log_tails_cut_at(self, last_zxid: int) -> "Stream":
         return self._derive(
             lambda listed: (
