@@ -20,7 +20,6 @@ from zkboot.model import Action, Decision, GenerationState, Observation, ReasonC
 from zkboot.node_protocols import ServerStats
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.common_rules import ACTIONS_ALLOWED_WITHOUT_AWS, decision_starts_server
-from zkboot.policy.connectivity import find_broken_links
 from zkboot.policy.data_loss import list_data_losses
 from zkboot.policy.reports import observation_with_report
 from zkboot.policy.server_health import needs_full_check_next
@@ -245,9 +244,8 @@ def run_action_and_housekeeping(
     housekeeping = run_housekeeping(context, node_state)
     if decision.action is Action.HEALTHY:
         enable_quick_checks(node_state, view)
-        # Only a full check shows the leader that the other voters can connect again.
-        watches_links = view.is_leader and (find_broken_links(view) or find_broken_links(context.view))
-        has_more_to_do = needs_full_check_next(view) or port_failure or watches_links
+        # `view` is from before the probes of the ports, and `context.view` has their result.
+        has_more_to_do = needs_full_check_next(view) or needs_full_check_next(context.view) or port_failure
         node_state.fields["healthy"] = housekeeping.urgent_tasks_succeeded and not has_more_to_do
         node_state.save()
     return message + port_failure + housekeeping.message_suffix, housekeeping.warns or bool(port_failure)

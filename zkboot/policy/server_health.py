@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from zkboot.model import Action, Decision, DiskState, GenerationState, Mode, ProbeResult, Quorum, Server, ServerHealth, Symptom
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.conflicts import describe_identity_conflict, has_operator_intent
+from zkboot.policy.connectivity import find_broken_links
 from zkboot.policy.row_helpers import condition_has_lasted, make_decision, make_halt_decision, server_is_loading_data
 from zkboot.policy.terms import CONDITION_ONLY_FAILING_MEMBER, CONDITION_SERVER_STUCK, CONDITION_TREE_DIVERGED, majority_of
 
@@ -90,11 +91,12 @@ def needs_full_check_next(view: ClusterView) -> bool:
     """Whether the next check must be a full check instead of a quick check.
 
     Only the leader's full check puts a member that is back into DNS, ends the lifecycle hook of an instance that has died during
-    its launch, or sees that the group is stable enough to move a vote.
+    its launch, sees that the group is stable enough to move a vote, or sees that the other voters can connect again.
     """
     lacks_members = view.quorum is not None and len(view.quorum.serving) < len(view.quorum.configuration.servers)
     return bool(
         (view.is_leader and (lacks_members or group_awaits_launch(view) or find_spare_to_balance_zones(view)))
+        or (view.is_leader and find_broken_links(view))
         or view.observation.health.symptom
         or view.observation.health.symptom_restarts
     )
