@@ -62,7 +62,7 @@ def warmup(samples: int, step: Step, znodes: int = ZNODES) -> Figures:
             for name, (by_zkboot, with_tls) in sides.items():
                 step(name)
                 with started(snapshot, znodes, by_zkboot, with_tls) as (_, load):
-                    speeds[name].append(load.at_full_speed(FIRST_SECONDS) / FIRST_SECONDS)
+                    speeds[name].append(round(load.at_full_speed(FIRST_SECONDS) / FIRST_SECONDS))
     ours = tuple(speeds.pop("zkboot's defaults"))
     for name, theirs in speeds.items():
         yield Figure(f"{znodes:,} znodes: requests a second in the first {FIRST_SECONDS} s", "", ours, tuple(theirs), name)
