@@ -9,7 +9,7 @@ This package is no library. Its interface is the command line, its JSON, the set
 import os
 import sys
 
-__version__ = "0.11.0"
+__version__ = "0.12.0"
 
 
 def _is_own_process() -> bool:
