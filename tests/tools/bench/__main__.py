@@ -144,7 +144,9 @@ def parse() -> argparse.Namespace:
     parser.add_argument("names", nargs="*", choices=[[], *MEASUREMENTS], metavar="name", help="measure these alone")
     parser.add_argument("--json", action="store_true")
     parser.add_argument("--samples", type=int, help="of each (5; 1 of the longest ones); a median of fewer says little")
-    parser.add_argument("--znodes", type=int, default=tuned.ZNODES, help=f"of `large`, `shutdown` and `tuned` ({tuned.ZNODES:,})")
+    parser.add_argument(
+        "--znodes", type=int, default=tuned.ZNODES, help=f"of `large`, `shutdown`, `tuned` and `warmup` ({tuned.ZNODES:,})"
+    )
     parser.add_argument("--events", nargs="+", choices=large.EVENTS, default=large.USUAL, help="of `large` (all but kill)")
     parser.add_argument("--ailments", nargs="+", choices=half_dead.FAULTS, default=[*half_dead.FAULTS], help="of `stuck` (all)")
     parser.add_argument("--minutes", type=float, default=5, help="of `overload` (5)")
