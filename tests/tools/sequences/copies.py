@@ -128,10 +128,13 @@ def rehearsal(scene: Scene, struck: Struck) -> End:
 def is_marked(scene: Scene) -> bool:
     """Whether a bucket of the client's cluster says that this cluster has moved, or is a rehearsal."""
     key = f"backups/{CLUSTER}/{scene.record['cluster_id']}.moved.json"
-    if not scene.copy:
-        return key in scene.bucket.keys
-    owner = scene.region.client("s3", VAULT_REGION, OTHER_ADMIN_KEY if scene.copy == VAULT_BUCKET else ADMIN_KEY)
-    return key in scene.bucket.keys or bool(owner.list_objects_v2(Bucket=scene.copy, Prefix=key)["KeyCount"])
+
+    def lists_marker(bucket: str) -> bool:
+        """Unlike `scene.bucket.keys`, a listing leaves out a deleted object whose former versions are kept."""
+        owner = scene.region.client("s3", VAULT_REGION, OTHER_ADMIN_KEY if bucket == VAULT_BUCKET else ADMIN_KEY)
+        return bool(owner.list_objects_v2(Bucket=bucket, Prefix=key)["KeyCount"])
+
+    return any(lists_marker(bucket) for bucket in (scene.bucket.name, scene.copy) if bucket)
 
 
 @event("move", weight=4, needs=[COPY])
