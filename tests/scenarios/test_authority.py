@@ -4,6 +4,7 @@ import os
 import shutil
 import subprocess
 import sys
+import time
 from collections.abc import Callable
 from datetime import timedelta
 
@@ -21,7 +22,7 @@ from tests.lab.region import REGION, Region
 from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, assert_no_write_lost, force_full_check, wait_serving_after_restart
 from tests.lab.tls import create_tls_ensemble, presents_certificate_of, read_authorities, read_parameter, write_client_pem
 from zkboot.tls import ca_parameters
-from zkboot.tls.authority import CertificateAuthority
+from zkboot.tls.authority import CertificateAuthority, issue_certificate
 from zkboot.tls.ca_parameters import MEMBER_CA_PURPOSE, ClusterCas
 
 
@@ -60,7 +61,8 @@ def test_authorities_are_replaced_under_a_writing_client(region: Region) -> None
         zk.wait_until(lambda: not gets_in(zk, shows=old, trusts=new), "the former client's certificate is refused")
         assert servers == {machine.instance_id: machine.server_pid for machine in zk.living}, "no server was restarted"
 
-        follower = zk.followers()[0]
+        follower, other = zk.followers()
+        assert_quick_check_repairs_missed_reload(zk, other)
         follower.kill_server()
         wait_serving_after_restart(zk, follower, servers[follower.instance_id])
         zk.wait_serving(3)
@@ -93,6 +95,18 @@ def test_a_leader_is_lost_while_only_one_member_knows_the_new_authorities(region
         lambda m: presents_certificate_of(m, read_authorities(zk).filter_by_purpose(MEMBER_CA_PURPOSE)[0]),
         "all have new certificates",
     )
+
+
+def assert_quick_check_repairs_missed_reload(zk: Group, member: Machine) -> None:
+    """Leave the server with other content than its files, as the race between its reloading threads does now and then."""
+    folder, signer = member.root / "etc/zookeeper/tls", read_authorities(zk).choose_signing_ca(MEMBER_CA_PURPOSE, time.time())
+    unwatched = folder.parent / "unwatched.pem"  # the server does not notice a change through a hard link in another folder
+    unwatched.hardlink_to(folder / "node.pem")
+    unwatched.write_text(issue_certificate(signer, "member", (member.address, "127.0.0.1"), time.time(), 30).pem)
+    os.utime(unwatched, (0, (folder / "members.pem").stat().st_mtime))
+    unwatched.unlink()
+    member.zkboot("recover", "--quiet")
+    zk.wait_until(lambda: presents_certificate_of(member, signer), "the server has loaded its files again", 30)
 
 
 def renew(region: Region) -> str:

@@ -2,7 +2,7 @@
 
 The check asks the local server and the instance metadata, and reads the configuration and the node state. Any doubt and any error
 leads to a full check. The quick check also writes the metrics, stores the health probe, purges a disk that fills up, and verifies
-a large snapshot, so that no repair has to wait for that verification.
+a large snapshot, so that no repair has to wait for that verification. It lets the server load newly written TLS files once more.
 
 A healthy node runs this every minute, so no slow module may be imported here.
 """
@@ -72,6 +72,8 @@ def run_quick_check(settings: Settings) -> str:
         with suppress(OSError):
             if purged := purge_if_disk_is_filling(settings):
                 print(purged, file=sys.stderr)
+        with suppress(OSError):  # a node without TLS has no such files
+            tls_files.reload_if_written_together(settings.node.conf_dir)
         facts = _gather_facts(settings)
         with suppress(ZkbootError):  # the next full check reports the error
             tcp_timeouts.apply_to_quorum_connections(settings)

@@ -14,6 +14,7 @@ from zkboot.errors import NewerSchema
 from zkboot.model import TlsStage
 
 SCHEMA = 1
+RELOAD_SECONDS = 5.0  # even a busy server has loaded a changed file after this time
 
 
 class TlsState(NamedTuple):
@@ -78,7 +79,19 @@ def write_files(conf_dir: str, tls_state: TlsState, pem_files: PemFiles | None =
             if files.read_text(f"{folder}/{name}") != text:
                 files.write_atomically(f"{folder}/{name}", text)
             elif name == "node.pem":
-                # A server loads this file and members.pem in two threads. If both changed at once, it may still use the former
-                # certificate. A new modification time makes the server load both files again.
+                # A new modification time makes the server load all files again, in case it has missed a change.
                 os.utime(f"{folder}/{name}")
     files.write_atomically(f"{folder}/held.json", versioned_json.dump(tls_state._asdict(), SCHEMA, multiline=True))
+
+
+def reload_if_written_together(conf_dir: str) -> None:
+    """Make the server load its TLS files again, if the certificate and a trust store were last written at about the same time.
+
+    The server watches each file in its own thread. Each thread loads both files, and the result of the slower thread stays. So
+    the server may be left with the former certificate, or with the former key and the new certificate, and then no member can
+    connect to it. A new modification time of the certificate alone makes a single thread load the files.
+    """
+    folder = folder_path(conf_dir)
+    trust_written_at = max(os.path.getmtime(f"{folder}/{name}") for name in ("everybody.pem", "members.pem"))
+    if os.path.getmtime(f"{folder}/node.pem") < trust_written_at + RELOAD_SECONDS:
+        os.utime(f"{folder}/node.pem")
