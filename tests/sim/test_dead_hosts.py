@@ -6,6 +6,7 @@ from tests.lab.sim.director import Director
 from tests.lab.sim.node import Node
 from tests.sim.shared import leader_last
 from zkboot.loop import pause
+from zkboot.operator import forced_recovery
 
 LONG_SECONDS = 200.0  # several timeouts of a hook
 
@@ -137,3 +138,19 @@ def test_require_lossless_keeps_all_dead_hosts(directed: Director, nodes: list[N
     assert not any(node.gone for node in dead)
     directed.sim.repair_host(dead[0])
     assert_lossless(directed)
+
+
+def test_an_operator_ends_a_halt_although_a_dead_host_without_data_remains(directed: Director) -> None:
+    emptied, lost = directed.grow(2)
+    directed.wipe(emptied)
+    directed.terminate(lost)
+    directed.wait(directed.sim.is_halt_justified, "the last member halts")
+    directed.sim.fail_host(emptied)
+    directed.sim.fleet.frozen = False
+    directed.wait(directed.sim.is_halt_justified, "the replacement halts", LONG_SECONDS)
+    assert not emptied.gone
+    node = next(node for node in directed.sim.living() if node.up)
+    directed.sim.command(
+        node, "create", lambda: forced_recovery.start_new_generation(node.world, node.settings, print, "create", False, "")
+    )
+    assert_heals(directed)

@@ -410,9 +410,11 @@ class Simulation(Scheduler):
         for node in self.nodes.values():
             if node.gone or node.machine.lifecycle.startswith("Terminating"):
                 continue
-            living += 1
             built = node.files.generation
             held = node.files.loadable and (built is None or built.identity.generation >= last)
+            if node.machine.host_failed and not held and not node.files.writes() & self.ledger.promised:
+                continue  # a dead host says nothing, and this one has nothing to wait for
+            living += 1
             if node.last is None or node.last.decision.name != "operator_chooses" or held:
                 return False
             ways = ("`zkboot reseed` on", "`zkboot backup` on")
