@@ -17,10 +17,13 @@ from tests.lab.scenario_helpers import wait_for_log_line, watch_launches
 
 TENANT_COUNT = 10_000
 WRITE_INTERVAL_SECONDS = 0.005
+# This prime spreads successive writes over the tree, so that some of them come before the transfer of their znode.
+TENANT_STRIDE = 3571
+MAX_JOINS = 4
 
 
 def list_paths(tenant: int) -> list[str]:
-    return [f"/o/{tenant}{below}" for below in ("", "/config", "/state")]
+    return [f"/o/{tenant * TENANT_STRIDE % TENANT_COUNT}{below}" for below in ("", "/config", "/state")]
 
 
 def make_tenant_acl(tenant: int) -> list[ACL]:
@@ -43,9 +46,9 @@ def tenants(region: Region) -> Group:
 
 
 @contextmanager
-def keep_writing(zk: Group, write: Callable[[KazooClient, int], None]) -> Iterator[list[int]]:
+def keep_writing(zk: Group, write: Callable[[KazooClient, int], None], done_count: int = 0) -> Iterator[list[int]]:
     """Call `write` for one tenant after the other. Yields the growing list of the tenants that are done."""
-    done: list[int] = []
+    done = list(range(done_count))
     is_over = threading.Event()
 
     def run() -> None:
@@ -74,15 +77,36 @@ def count_wrong_acls(member: Machine, done: list[int]) -> int:
         return sum(not (answer.wait(30) and answer.successful()) or answer.get()[0] != right for answer, right in answers)
 
 
+def join_with_lost_acls(zk: Group) -> tuple[Machine, list[int]]:
+    """Return a new server that has lost ACLs and is no member yet, and the tenants that have their own ACL.
+
+    ZooKeeper's fault is a race. An instance that has escaped it is replaced.
+    """
+    done: list[int] = []
+    new = None
+    for _ in range(MAX_JOINS):
+        launched = watch_launches(zk)
+        with keep_writing(zk, set_tenant_acls, len(done)) as done:
+            if new:
+                zk.region.client("autoscaling").complete_lifecycle_action(
+                    AutoScalingGroupName=zk.asg.name,
+                    LifecycleHookName="zkboot-launch",
+                    InstanceId=new.instance_id,
+                    LifecycleActionResult="ABANDON",
+                )
+            zk.scale(4)
+            (new,) = zk.wait_until(launched, "an instance is launched")
+            new.stop_at_step("before:reconfigure:pause")
+            zk.wait_until(lambda new=new: new.stopped_at_step, "the new server has the tree")
+        if count_wrong_acls(new, done):
+            return new, done
+    pytest.fail(f"none of {MAX_JOINS} new servers has lost an ACL: does this ZooKeeper still have the fault?")
+
+
 @pytest.mark.slow
 def test_a_new_member_repairs_its_lost_acls_before_it_goes_into_service(tenants: Group) -> None:
-    zk, launched = tenants, watch_launches(tenants)
-    with keep_writing(zk, set_tenant_acls) as done:
-        zk.scale(4)
-        (new,) = zk.wait_until(launched, "an instance is launched")
-        new.stop_at_step("before:reconfigure:pause")
-        zk.wait_until(lambda: new.stopped_at_step, "the new server has the tree")
-    assert count_wrong_acls(new, done), "ZooKeeper still has the fault"
+    zk = tenants
+    new, done = join_with_lost_acls(zk)
 
     # A pause holds the repair back, so that the time before it can be seen.
     assert zk.leader().zkboot("pause").returncode == 0
