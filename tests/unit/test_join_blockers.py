@@ -122,6 +122,17 @@ def causes(probes: JoinDiagnostics, *turns: Observation) -> list[str]:
     return [find_blocker(world, notes, seen, Decision(5, Action.WAIT, "")).cause for seen in turns]
 
 
+@pytest.mark.parametrize("out_of_memory", (True, False))
+def test_status_leads_from_a_crash_loop_to_the_page_of_a_full_heap(out_of_memory: bool) -> None:
+    diagnostics = Ports(None)
+    diagnostics.read_server_errors = lambda: ["Removing an old file"] * 20 + ["the last words"]
+    crashing = not_following(1, rapid_starts=9, seconds_since_start=1, health=ServerHealth(out_of_memory=out_of_memory))
+    (cause,) = causes(diagnostics, crashing)
+    shown = remote_status_output.format_status_text(refreshing(CRASHES | {"Detail": cause}, lifecycle="InService"))
+    assert "has ended soon after its last starts" in shown and "the last words" in shown
+    assert ("the server ran out of memory: see docs/full-heap.md" in shown) == out_of_memory
+
+
 def test_a_start_a_restart_and_a_long_copy_are_not_probed_or_blamed() -> None:
     ports = Ports(TimeoutError())
     turns = not_following(5), not_following(5, restarts=1), not_following(900, health=ServerHealth(seconds_since_progress=1))

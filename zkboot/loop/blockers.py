@@ -15,6 +15,7 @@ from zkboot.model import Action, Decision, Observation, ReasonCode, Server
 from zkboot.node_protocols import JoinDiagnostics
 from zkboot.policy import connectivity, join_blockers
 from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.common_rules import OUT_OF_MEMORY_WARNING
 from zkboot.policy.table import AwaitedEvent, row_numbers_awaiting
 from zkboot.world import World
 
@@ -44,8 +45,10 @@ def find_blocker(world: World, node_state: NodeState, observation: Observation, 
         return Blocker(ACL_CAUSE, f"; {ACL_CAUSE}")
     if join_blockers.is_in_crash_loop(view):
         output = quote_server_errors(world.diagnostics)
-        cause = f"its server has ended soon after its last starts{output}"
-        return Blocker(cause, output if decision.code is ReasonCode.CRASH_LOOP else f"; {cause}")
+        ended = "its server has ended soon after its last starts"
+        # `zkboot status` shows the cause instead of the decision's reason, so the cause repeats this warning.
+        warning = f"; {OUT_OF_MEMORY_WARNING}" if observation.health.out_of_memory else ""
+        return Blocker(ended + warning + output, output if decision.code is ReasonCode.CRASH_LOOP else f"; {ended}{output}")
     if decision.row in ROWS_AWAITING_FACTS or decision.code is ReasonCode.BLOCKED:
         return Blocker(decision.reason)
     if leader := join_blockers.find_unreachable_leader(view, was_blocked="blocked" in node_state.fields):

@@ -10,6 +10,7 @@ from zkboot.policy.terms import CONDITION_LEFT_ENSEMBLE, CONDITION_ONLY_FAILING_
 
 CRASH_LOOP_START_COUNT = 5  # after this many failed starts in a row, the server is started less often
 TOP_LEVEL_ZNODE_WARNING_COUNT = 10_000  # with so many, an answer to `mntr` has 2 MB
+OUT_OF_MEMORY_WARNING = "the server ran out of memory: see docs/full-heap.md"
 # All other actions only report, finish what was begun, or stop what must not run.
 ACTIONS_BLOCKED_BY_PAUSE = (
     *(Action.ADOPT, Action.START, Action.REJOIN, Action.RESTART, Action.RECONFIGURE, Action.JOIN, Action.ROLLING_RESTART),
@@ -85,7 +86,7 @@ def apply_health_symptoms(view: ClusterView, decision: Decision) -> Decision:
             code=decision.code or (ReasonCode.DIVERGENCE if has_diverged_from_leader(view) else ReasonCode.NONE)
         )
     if decision.action is not Action.HALT and health.out_of_memory:
-        decision = with_warning(decision, "the server ran out of memory: see docs/full-heap.md")
+        decision = with_warning(decision, OUT_OF_MEMORY_WARNING)
     if decision.action in (Action.HEALTHY, Action.WAIT) and health.top_level_znodes > TOP_LEVEL_ZNODE_WARNING_COUNT:
         rounded_count = health.top_level_znodes // 1000 * 1000
         slow = f"`mntr` is slow, because the server keeps metrics for more than {rounded_count:,} top-level znodes"
