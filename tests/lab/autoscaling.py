@@ -356,7 +356,9 @@ class AutoScaling:
             if state.instance.state in (*RUNNING_STATES, "stopped"):
                 state.instance.terminate()
             elif state.instance.state == "terminated":
-                state.auto_scaling_group.instance_states.remove(state)
+                # moto may be walking through the list for an answer. A removal in place would make it skip the next instance.
+                group = state.auto_scaling_group
+                group.instance_states = [other for other in group.instance_states if other is not state]
                 self._waits.pop(state.instance.id, None)
 
     def _victim(self, staying: list[InstanceState]) -> InstanceState | None:

@@ -4,9 +4,11 @@ These are refreshes, rebalancing, deleted hooks and termination policies.
 """
 
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 from botocore.exceptions import ClientError
+from moto.autoscaling.models import InstanceState
 
 from tests.lab.group import Group
 from tests.lab.machines import Machine
@@ -59,6 +61,22 @@ def test_a_successor_is_in_service_before_its_predecessor_is_taken(region: Regio
     assert group.last_refresh()["InstancesToUpdate"] == 0, "instances of the wanted version are skipped"
     second, first = (refresh["InstanceRefreshId"] for refresh in refreshes(region))
     assert [refresh["InstanceRefreshId"] for refresh in refreshes(region, InstanceRefreshIds=[first])] == [first] != [second]
+
+
+def test_an_instance_that_leaves_while_the_group_is_described_hides_no_other(region: Region) -> None:
+    leaving, *staying = in_service(region, 3).living
+    region.take(leaving)
+
+    def leave_while_described(state: InstanceState) -> None:
+        if state.instance.id == leaving.instance_id and state.lifecycle_state == "Terminating:Wait":
+            region.autoscaling.complete("zk", "zkboot-terminate", leaving.instance_id, "CONTINUE")
+            region.wait_until(lambda: not region.autoscaling.state_of(leaving.instance_id), "the instance has left the group")
+
+    with patch.object(InstanceState, "launch_configuration_name", property(leave_while_described)):
+        (described,) = region.client("autoscaling").describe_auto_scaling_groups()["AutoScalingGroups"]
+    assert region.ec2_state(leaving) == "terminated"
+    serving = [instance["InstanceId"] for instance in described["Instances"] if instance["LifecycleState"] == "InService"]
+    assert serving == [machine.instance_id for machine in staying]
 
 
 def test_rebalancing_takes_nobody_while_the_emptiest_zone_has_no_capacity(region: Region) -> None:
