@@ -6,7 +6,7 @@ machines with less data, one by one, while writes are acknowledged.
 
 import pytest
 
-from tests.lab import shared_scenarios
+from tests.lab import ensemble, shared_scenarios
 from tests.lab.group import Group
 from tests.lab.machines import Machine
 from tests.lab.region import Region
@@ -38,17 +38,27 @@ def test_a_majority_is_terminated(zk: Group) -> None:
 
 
 @pytest.mark.long
-def test_a_survivors_disk_is_damaged_beneath_its_running_server(zk: Group) -> None:
-    """The damaged server can no longer lead or vote, but goes on running. The others do not wait for it."""
+def test_a_survivors_disk_is_damaged_beneath_its_running_server(region: Region) -> None:
+    """The damaged server can no longer lead or vote, but goes on running. The others do not wait for it.
+
+    It reads its files up to the damage, again and again. With a few megabytes before the damage, that looks like progress.
+    """
+    zk = create_reported_ensemble(region, 3)
     lost, rotten, whole = zk.living
+    with ensemble.client(rotten.address) as session:
+        for _ in range(3):
+            session.create("/large-", bytes(900_000), sequence=True)
+    rotten.power_cut()  # its next start begins a new log
+    rotten.power_on()
+    zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
     generation = read_cluster_record(zk)["generation"]
     with assert_no_write_lost(zk) as ledger:
         lost.power_cut()
         ledger.wait_writing()
         damage(rotten)
-        terminate_without_replacement(zk.region, [lost])
+        terminate_without_replacement(region, [lost])
         with expect_log_line(
-            zk.region, r"stopped this node's server: its disk is damaged \(\S+/log\.", rotten, deadline=LONG_TIMEOUT_SECONDS
+            region, r"stopped this node's server: its disk is damaged \(\S+/log\.", rotten, deadline=LONG_TIMEOUT_SECONDS
         ):
             whole.power_cut()
             whole.power_on()

@@ -205,6 +205,24 @@ def test_a_server_is_not_restarted_while_it_loads(directed: Director, nodes: lis
     assert sim.now > until
 
 
+@pytest.mark.parametrize("has_quorum", [True, False], ids=["a quorum serves", "a voter is lost"])
+def test_a_server_that_reads_its_damaged_disk_again_and_again_is_soon_stopped(
+    directed: Director, nodes: list[Node], monkeypatch: pytest.MonkeyPatch, has_quorum: bool
+) -> None:
+    sim, process, began = directed.sim, NodeLink.inspect_process, directed.sim.now
+    start_limit = sim.settings.timing.start_limit
+    monkeypatch.setattr(NodeLink, "inspect_process", lambda self: process(self)._replace(io_bytes=int(sim.now * 5e6)))
+    sim.ensemble.end(nodes[0].address, silent=False)
+    sim.ensemble.start(nodes[0].id, nodes[0].address, nodes[0].files)
+    reading = server(nodes[0])
+    reading.ready, nodes[0].files.damaged = float("inf"), True
+    if not has_quorum:
+        directed.terminate(nodes[1])
+    directed.wait(lambda: not reading.alive, "its stop", 8 * start_limit)
+    assert sim.now - began > 3 * start_limit, "it could also have been receiving a large tree"
+    directed.assert_recovers()
+
+
 @pytest.mark.parametrize("answers", [True, False], ids=["late", "never"])
 def test_a_server_is_restarted_only_if_it_does_not_even_answer_late(
     directed: Director, nodes: list[Node], monkeypatch: pytest.MonkeyPatch, answers: bool

@@ -104,11 +104,15 @@ def server_start_has_timed_out(view: ClusterView) -> bool:
 def server_is_loading_data(view: ClusterView) -> bool:
     """Whether the server makes progress with loading or syncing data.
 
-    Progress counts only for a limited time, because a server may start over again and again.
+    Progress counts only for a limited time, because a server may start over again and again. A server with damaged data
+    does just that: it reads its files up to the damage, and begins again. It gets less time, because the other members may be
+    waiting for its vote. It gets some time, because it may instead be syncing from its memory, or receiving a snapshot.
     """
+    disk = view.observation.disk
+    start_limits = 4 if disk.state is DiskState.DAMAGED and disk.logged else 64
     return (
         view.observation.health.seconds_since_progress < view.observation.limits.start / 2
-        and seconds_without_serving(view) < 64 * view.observation.limits.start
+        and seconds_without_serving(view) < start_limits * view.observation.limits.start
     )
 
 
