@@ -98,7 +98,7 @@ def freeze(pids: Iterable[int]) -> None:
 
 def unfrozen_pids(pids: Iterable[int]) -> list[int]:
     """Return the processes with a thread that runs or could run."""
-    return [pid for pid in pids if any(state not in "TZX" for state in _thread_states(pid))]
+    return [pid for pid in pids if any(state not in "TtZX" for state in _thread_states(pid))]
 
 
 def _thread_states(pid: int) -> list[str]:

@@ -66,7 +66,8 @@ def test_a_good_change_replaces_all_under_writes(region: Region) -> None:
     zk.wait_serving(3)
     with assert_no_write_lost(zk) as ledger, ledger.event("the rolling change"):
         old = zk.living
-        replace_all_machines(zk, {"zookeeper": {"snap_count": 50_000}})
+        # The log names the comparison only if it lasts longer than the test of the ports.
+        replace_all_machines(zk, {"zookeeper": {"snap_count": 50_000}, "timing": {"canary": 20}})
         assert not set(old) & set(zk.living)
     compared = [machine for machine in zk.living if machine.said("is compared with the others for")]
     assert len(compared) == 1, "only the first successor is compared"

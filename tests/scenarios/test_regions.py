@@ -168,9 +168,10 @@ def test_no_empty_cluster_begins_over_hidden_copies(region: Region) -> None:
     before = next_second(region)
     for key in region.objects(bucket=COPY_BUCKET):
         s3.delete_object(Bucket=COPY_BUCKET, Key=key)
-    new = with_copies_as_its_bucket(region, 1, f"{NO_RECORD}, but there is a deleted backup .*`--as-of TIME`")
-    assert "--as-of TIME lists deleted ones" in typed(new, "restore", *ADOPT_ID_FLAGS, code=1)
-    typed(new, "restore", "--as-of", before, *ADOPT_ID_FLAGS)
+    advised = f"restore --from s3://{COPY_BUCKET}/backups/zk/ --as-of"
+    new = with_copies_as_its_bucket(region, 1, f"{NO_RECORD}, but there is a deleted backup .*`zkboot {advised} TIME`")
+    assert "zkboot backups --as-of TIME" in typed(new, "restore", *ADOPT_ID_FLAGS, code=1)
+    typed(new, *advised.split(), before, *CONFIRM)
     assert seen(new)["both"] == 5
 
 

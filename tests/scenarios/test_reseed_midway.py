@@ -2,6 +2,8 @@
 
 import pytest
 
+from tests.lab import gray
+from tests.lab.ledger import Ledger
 from tests.lab.machines import Machine
 from tests.lab.region import Region
 from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, StepFaults, assert_no_write_lost, wait_for_log_line, watch_launches
@@ -14,6 +16,20 @@ def proposed(machine: Machine) -> bool:
     return (machine.root / "etc/zookeeper" / PROPOSED).exists()
 
 
+def propose_and_freeze(region: Region, ledger: Ledger, joiner: Machine, voters: list[Machine], *frozen: Machine) -> None:
+    """Let the joiner propose its entry to the voters, and freeze its server before that has acknowledged the proposal.
+
+    The request goes through the joiner's own server. So at first only the thread that acknowledges stands still.
+    Nothing is written meanwhile, because a busy thread could stand still with the lock of the connection to the leader.
+    """
+    with ledger.rest(), gray.stall_thread(joiner.server_pid, gray.FSYNC_THREAD):
+        for machine in frozen:
+            machine.freeze_server()
+        joiner.thaw_zkboot()
+        region.wait_until(lambda: all(map(proposed, voters)), "its entry is proposed")
+        joiner.freeze_server()
+
+
 @pytest.mark.long
 def test_a_joiner_dies_between_the_proposal_and_the_commit(region: Region) -> None:
     """The ensemble grows from one voter to two. The proposal needs the new member's own acknowledgement."""
@@ -23,9 +39,7 @@ def test_a_joiner_dies_between_the_proposal_and_the_commit(region: Region) -> No
         zk.scale(2)
         region.wait_until(lambda: len(zk.living) == 2 and zk.living[1].stopped_at_step, "the newcomer is about to enter")
         joiner = zk.living[1]
-        joiner.freeze_server()
-        joiner.thaw_zkboot()
-        region.wait_until(lambda: proposed(seed), "its entry is proposed")
+        propose_and_freeze(region, ledger, joiner, [seed])
         terminate_without_replacement(region, [joiner])
         ledger.wait_writing(LONG_TIMEOUT_SECONDS)
         wait_for_log_line(
@@ -39,7 +53,7 @@ def test_a_joiner_dies_between_the_proposal_and_the_commit(region: Region) -> No
 def test_a_member_dies_between_the_proposal_and_the_commit(region: Region, joiner_too: bool) -> None:
     """The ensemble grows from three voters to four, which needs three acknowledgements.
 
-    Two members are frozen right before the proposal. ZooKeeper counts them as in step until `syncLimit` is over. Here this takes
+    Two members do not acknowledge the proposal. ZooKeeper counts them as in step until `syncLimit` is over. Here this takes
     long enough for the proposal to be accepted.
     """
     orders = StepFaults({3: "before:reconfigure:pause", 4: "before:report joining:pause"})
@@ -51,10 +65,7 @@ def test_a_member_dies_between_the_proposal_and_the_commit(region: Region, joine
         zk.scale(5)
         joiner, fifth = region.wait_until(two, "two more are launched")
         region.wait_until(lambda: joiner.stopped_at_step, "the newcomer is about to enter")
-        for machine in (joiner, dying):
-            machine.freeze_server()
-        joiner.thaw_zkboot()
-        region.wait_until(lambda: proposed(leader) and proposed(staying), "its entry is proposed")
+        propose_and_freeze(region, ledger, joiner, [leader, staying], dying)
         terminate_without_replacement(region, [dying, joiner] if joiner_too else [dying])
         if joiner_too:
             aside = r"server \d+ has run \d+ s without a quorum: restarted; a pending change of members .* is set aside"
@@ -87,8 +98,8 @@ def test_a_voter_dies_while_another_leaves_for_a_spare(region: Region) -> None:
         region.wait_until(lambda: proposed(leader), "its leaving is proposed")
         region.lose(dying)
         leader.thaw_zkboot()
-        wait_for_log_line(
-            leader, r"leads, and for \d+ s could not commit its change of members: restarted", region, LONG_TIMEOUT_SECONDS
-        )
+        # If the leader logs another proposal while it is being stopped, the restart takes two cycles.
+        restarted = "could not commit its change of members: restarted|the server made progress before it was stopped"
+        wait_for_log_line(leader, restarted, region, LONG_TIMEOUT_SECONDS)
         ledger.wait_writing(LONG_TIMEOUT_SECONDS)
         wait_for_replacements(zk, 4, 1)

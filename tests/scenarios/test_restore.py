@@ -156,7 +156,7 @@ def test_of_two_restores_at_once_one_wins_and_the_other_says_so(zk: Group) -> No
     said = {process.communicate(timeout=LONG_TIMEOUT_SECONDS)[0]: process.returncode for process in (one, other)}
     assert sorted(said.values()) == [0, 1], said
     loser = next(text for text, code in said.items() if code)
-    assert "another node wrote the record" in loser, loser
+    assert "another node has just changed the record" in loser, loser
     zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
     assert_generation_created(zk, generation + 1)
     assert held <= list_ledger_znodes(zk)

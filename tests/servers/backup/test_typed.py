@@ -300,6 +300,14 @@ def test_a_drill_is_due_once_a_week_on_one_node(zk: Group) -> None:
     assert entry["drilled"] and entry["verified"]
 
 
+@pytest.fixture(scope="module")
+def drilled(zk: Group) -> None:
+    """Drill a backup, so that no drill is due."""
+    follower = zk.followers()[0]
+    assert follower.zkboot("backup").returncode == follower.zkboot("verify", "--drill").returncode == 0
+
+
+@pytest.mark.usefixtures("drilled")
 @pytest.mark.parametrize(
     "at",
     [
