@@ -20,6 +20,7 @@ from tests.lab.scenario_helpers import (
     read_reports,
     wait_for_log_line,
 )
+from tests.lab.settings import NO_STREAM
 from tests.lab.survivors import (
     create_reported_ensemble,
     cut_power_one_by_one,
@@ -49,9 +50,9 @@ def test_turns_that_take_longer_than_a_report_stands_hold_nobody_up(region: Regi
 def test_only_data_of_an_older_generation_is_left(region: Region) -> None:
     """The loss of the first generation's data was accepted when the second generation was created.
 
-    Only an operator can go back to this data, with a backup of it.
+    Only an operator can go back to this data, with a backup of it. A stream would carry that backup on to the newest data.
     """
-    zk = create_reported_ensemble(region, 4)
+    zk = create_reported_ensemble(region, 4, settings=NO_STREAM)
     with Ledger(zk) as ledger:
         ledger.wait_writing()
         kept = list_ledger_znodes(zk)
@@ -75,7 +76,7 @@ def test_only_data_of_an_older_generation_is_left(region: Region) -> None:
     made = old.zkboot("backup", timeout=LONG_TIMEOUT_SECONDS)
     assert made.returncode == 0 and f"up to {held}" in made.stdout
     wait_for_log_line(
-        old, r"halted: .*`zkboot restore \S+` goes back to 0x\w+, \d+ s old, of a generation that was replaced; ", region
+        old, r"halted: .*`zkboot restore \S+` goes back to 0x\w+, [^;]*, of a generation that was replaced; ", region
     )
     region.no_capacity()
     restored = old.zkboot("restore", "--confirm", "zk", timeout=LONG_TIMEOUT_SECONDS)

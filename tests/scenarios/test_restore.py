@@ -205,8 +205,12 @@ def test_a_disk_that_fills_up_in_the_middle_keeps_what_it_holds_until_there_is_r
     assert generation == 1 and list((typing.root / "vol/data/version-2").glob("snapshot.*")) and not quarantined_zxids(typing), (
         said
     )
+    command.communicate(timeout=LONG_TIMEOUT_SECONDS)
+    assert command.returncode and read_cluster_record(zk)["generation"] == 1, "the backup is read before any server stops"
     typing.free_disk()
-    command.communicate(timeout=LONG_TIMEOUT_SECONDS)  # it has halted; the timer goes on
+    zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
+    assert later <= list_ledger_znodes(zk)
+    assert typing.zkboot("restore", name, "--replace-live", *CONFIRM, timeout=LONG_TIMEOUT_SECONDS).returncode == 0
     zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
     assert_generation_created(zk, 2)
     assert held <= list_ledger_znodes(zk) and not later & list_ledger_znodes(zk)
