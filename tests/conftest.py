@@ -65,7 +65,9 @@ pytest.register_assert_rewrite(
 
 class ByWhatIsShared(LoadScopeScheduling):
     def _split_scope(self, nodeid: str) -> str:
-        return scope(nodeid)
+        # The long scenarios would keep one worker busy for hours, and few of them share an ensemble.
+        is_long_scenario = self.config.getoption("markexpr") == "long" and nodeid.startswith("tests/scenarios/")
+        return nodeid.partition("::")[0] if is_long_scenario else scope(nodeid)
 
 
 def pytest_xdist_make_scheduler(config: Any, log: Any) -> ByWhatIsShared:
