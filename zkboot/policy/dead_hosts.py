@@ -117,9 +117,13 @@ def is_starting_again(view: ClusterView, host: Instance) -> bool:
     assert view.group is not None
     if host.id in view.reports and view.reports[host.id].read >= host.started_at > 0:
         return False
-    boot_seconds = START_LIMITS_PER_BOOT * view.observation.limits.start
-    is_booting = host.state == "running" and host.started_at > 0 and view.group.date - host.started_at < boot_seconds
+    is_booting = host.state == "running" and may_still_boot(host.started_at, view.group.date, view.observation.limits.start)
     return host.state == "pending" or is_booting
+
+
+def may_still_boot(started_at: float, now: float, start_limit: float) -> bool:
+    """Whether an instance that EC2 started at that time may send nothing yet. `started_at` is 0 if it is not known."""
+    return started_at > 0 and now - started_at < START_LIMITS_PER_BOOT * start_limit
 
 
 def is_unresponsive_member(view: ClusterView, instance: Instance) -> bool:

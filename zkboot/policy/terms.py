@@ -56,6 +56,13 @@ def voter_count_for_capacity(desired_capacity: int, max_voters: int) -> int:
     return size if size <= 2 or size % 2 else size - 1
 
 
+def lowest_possible_voter_count(last_known_count: int, desired_capacity: int) -> int:
+    """Return how few voters there may be now. If the group has become smaller since the count was known, voters may have left."""
+    if last_known_count <= desired_capacity:
+        return last_known_count
+    return max(desired_capacity if desired_capacity % 2 else desired_capacity - 1, 1)
+
+
 def server_id_of(instance_id: str, record: ClusterRecord) -> int | None:
     """Return the server id that the instance has claimed in the record, or None."""
     return next((i for i, claim in record.members.items() if claim.instance_id == instance_id), None)

@@ -19,6 +19,7 @@ from zkboot.loop import pause
 from zkboot.loop.pause import Pause
 from zkboot.model import ClusterRecord, Report, Role
 from zkboot.monitoring.logs.journal import METRICS_STREAM
+from zkboot.policy.dead_hosts import may_still_boot
 from zkboot.record import store as records
 from zkboot.remote import console, current_metrics, discovery, recovery_facts
 from zkboot.remote.health_reasons import UnhealthyReason, parse_reason_from_metrics
@@ -29,7 +30,6 @@ from zkboot.tls.tls_stages import STAGE_BY_TLS_SETTING
 
 MAX_METRICS_AGE_SECONDS = 180.0  # older metrics are not read, unless timing.recover_interval is longer than a minute
 FIRST_LOG_TIMEOUT_SECONDS = 600.0  # this long after its launch, an instance that reaches AWS has sent a log message
-BOOT_SECONDS = 300.0  # so long may an instance send nothing after EC2 has started it
 CONSOLE_CHECK_DELAY_SECONDS = 60.0  # this long after its launch, the console of an instance without metrics is read
 ACTIVE_REFRESH_STATUSES = ("Pending", "InProgress", "Baking", "Cancelling", "RollbackInProgress")
 
@@ -347,8 +347,9 @@ def _load_living_instances(
     """
     instances = fetch_ec2_descriptions(settings.aws, [settings.cluster], members, best_effort)
     described = ((member, *instances.get(member.id, Ec2Description())) for member in members)
+    limit = settings.timing.start_limit
     living = [
-        member._replace(state=state, image=image, booting_since=started_at if now - started_at < BOOT_SECONDS else None)
+        member._replace(state=state, image=image, booting_since=started_at if may_still_boot(started_at, now, limit) else None)
         for member, state, image, started_at in described
         if state != "terminated"
     ]

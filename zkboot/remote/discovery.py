@@ -20,7 +20,8 @@ from zkboot.text import escape_unprintable
 
 # These settings hold on this machine too. The others are ignored, as they name the nodes' programs, folders, proxy and profiles.
 SETTINGS_TAKEN_FROM_STACK = (
-    *("aws.bucket", "aws.log_group", "zookeeper.tls", "zookeeper.jute_maxbuffer", "timing.recover_interval"),
+    *("aws.bucket", "aws.log_group", "zookeeper.tls", "zookeeper.jute_maxbuffer"),
+    *("timing.recover_interval", "timing.start_limit"),
     *(f"backup.{key}" for key in ("bucket", "prefix", "endpoint", "stream", "copy_bucket", "copy_region", "copy_endpoint")),
 )
 SETTINGS_IN_USER_DATA_PATTERN = re.compile(r"path: /etc/zkboot/zkboot\.toml\n(?: {4}.*\n)*? {4}content: (\S+)")

@@ -10,6 +10,7 @@ from zkboot.model import GenerationState, Instance, ReportedState
 from zkboot.policy import dead_hosts
 from zkboot.policy.operator_advice import DEAD_HOSTS_PAGE, NO_QUORUM_PAGE
 from zkboot.policy.ranking import candidates_on_disk, sort_newest_first
+from zkboot.policy.terms import lowest_possible_voter_count
 from zkboot.remote.causes import summarize_cause
 from zkboot.remote.cluster_facts import ClusterFacts, GroupInstance
 from zkboot.remote.current_metrics import Metrics
@@ -56,16 +57,11 @@ def _may_serve_unseen(facts: ClusterFacts) -> bool:
 
 
 def _count_voters(facts: ClusterFacts) -> int:
-    """Return the number of voters in the newest configuration that a member has reported, or 1 if there is none.
-
-    If the group has become smaller than that configuration, voters may have left since. Then the lowest possible number counts.
-    """
+    """Return how few voters there may be, by the newest configuration that a member has reported. Without one, that is 1."""
     generation = facts.record.generation if facts.record else 0
     disks = (r.data for r in facts.reports.values() if r.data and r.identity and r.identity.generation == generation)
     newest = max((data.committed for data in disks if data.committed), key=lambda c: c.version, default=None)
-    reported = len(newest.voters) if newest else 1
-    largest_odd_size = facts.desired if facts.desired % 2 else facts.desired - 1
-    return reported if reported <= facts.desired else max(largest_odd_size, 1)
+    return lowest_possible_voter_count(len(newest.voters) if newest else 1, facts.desired)
 
 
 def describe_outage(facts: ClusterFacts) -> list[str]:

@@ -30,10 +30,12 @@ def test_settings_come_from_the_user_data_but_not_the_programs_and_the_proxy(reg
 
 
 def test_the_parameter_of_a_stack_is_enough(region: StackRegion) -> None:
-    told = {"aws": {"bucket": "theirs"}, "backup": {"prefix": None, "of_a_later_version": 1}, "timing": {"recover_interval": 90}}
+    timing = {"recover_interval": 90, "start_limit": 120}
+    told = {"aws": {"bucket": "theirs"}, "backup": {"prefix": None, "of_a_later_version": 1}, "timing": timing}
     region.client("ssm").put_parameter(Name="/zkboot/new/stack", Value=json.dumps(told), Type="String")
     found = discovery.load_cluster_settings("new", None, {})
     assert (found.backup.bucket, found.backup.prefix, found.timing.recover_interval) == ("theirs", "backups/new/", 90)
+    assert found.timing.start_limit == 120
 
 
 def test_the_backups_of_a_stack_that_is_gone_need_only_the_bucket(region: StackRegion) -> None:
