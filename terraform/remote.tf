@@ -13,7 +13,7 @@ resource "aws_ssm_parameter" "stack" {
     aws       = { bucket = local.bucket_name, log_group = aws_cloudwatch_log_group.this.name }
     backup    = merge({}, try(var.settings.backup, {}))
     zookeeper = { for key in ["tls", "jute_maxbuffer"] : key => local.chosen["zookeeper.${key}"] }
-    timing    = merge({ recover_interval = local.recover_interval }, try({ start_limit = var.settings.timing.start_limit }, {}))
+    timing    = { for key in ["recover_interval", "start_limit"] : key => local.chosen["timing.${key}"] }
   })
 }
 

@@ -102,6 +102,10 @@ class Machine:
     def on(self) -> bool:
         return self._init is not None and self._init.poll() is None
 
+    @property
+    def init_pid(self) -> int:
+        return int(self._init.pid)
+
     def power_on(self) -> None:
         """Boot the machine."""
         if self.on:

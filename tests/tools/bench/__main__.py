@@ -19,6 +19,7 @@ from tests.lab import interrupts
 from tests.lab.isolation import clear_aws_environment, isolate
 from tests.tools.bench import aged, backups, busy, ensembles, felt, half_dead, large, machine, memory, month, tls, tuned
 from tests.tools.bench.figures import Figure, Figures, as_json, heading, row
+from tests.tools.bench.quiet import quiet
 from tests.tools.bench.scale import scale
 from tests.tools.bench.silent import silent
 
@@ -67,6 +68,7 @@ MEASUREMENTS = {
     "tls": Measurement("what TLS costs: starts, writes, reads, connections, memory", tls.tls, 2),
     "tuned": Measurement("zkboot's defaults and ZooKeeper's own, under load (9 GB of memory)", tuned.tuned, 4, ("znodes",)),
     "warmup": Measurement("the same in the first 20 seconds after a start (9 GB of memory)", tuned.warmup, 3, ("znodes",)),
+    "quiet": Measurement("the CPU time, memory and calls of a quiet minute, at production's settings (root)", quiet, 1),
     "month": Measurement("the calls to AWS of an idle ensemble in a month", month.month, 5),
     "backup": Measurement("a backup, what writers feel of it, and a restore", backups.backup, 16),
     "scale": Measurement("the calls to AWS of a turn, with up to 255 members and 1,000 clusters", scale, 11, samples=1),
