@@ -369,7 +369,7 @@ def describe_restore_choice(view: ClusterView, backup: BackupSummary) -> str:
 def describe_choices_of_replaced_generations(view: ClusterView) -> Iterator[str]:
     for instance_id, generation, data in list_replaced_generation_data(view):
         if not newest_backup_covers(view, generation, data):
-            position = f"its {data.zxid:#x} of generation {generation}"
+            position = f"its {data.zxid:#x} of generation {generation} (or to the end of a stream that continues it)"
             yield f"`zkboot backup` on {instance_id}, then `zkboot restore`, goes back to {position}, {MAY_LOSE_WRITES}"
     for _, instance_id, quarantined in view.older_quarantined_data[:1]:
         assert quarantined is not None

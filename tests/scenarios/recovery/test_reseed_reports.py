@@ -84,7 +84,8 @@ def test_only_data_of_an_older_generation_is_left(region: Region, has_stream: bo
     assert old.zkboot("plan").returncode == 4 and read_row_name(old) == "operator_chooses"
     assert nobody_serves(zk) and read_cluster_record(zk) == before and told_data(zk, old)["identity"]["generation"] == 1
     held = told_data(zk, old)["data"]["zxid"]
-    assert f"`zkboot backup` on {old.instance_id}, then `zkboot restore`, goes back to its {held} of generation 1" in said
+    position = f"its {held} of generation 1 (or to the end of a stream that continues it)"
+    assert f"`zkboot backup` on {old.instance_id}, then `zkboot restore`, goes back to {position}" in said
     made = old.zkboot("backup", timeout=LONG_TIMEOUT_SECONDS)
     assert made.returncode == 0 and f"up to {held}" in made.stdout
     if has_stream:
