@@ -24,7 +24,14 @@ from zkboot.errors import EXIT_DONE
 from zkboot.settings.keys import Timing, Zookeeper
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(3600)]
-RELEASES = {"0.7.0": "8c7f8a9", "0.8.0": "f2f5ab4", "0.9.0": "1cb4be47", "0.10.0": "b4ddf2da", "0.11.0": "84c5f9ce"}
+RELEASES = {
+    "0.7.0": "8c7f8a9",
+    "0.8.0": "f2f5ab4",
+    "0.9.0": "1cb4be47",
+    "0.10.0": "b4ddf2da",
+    "0.11.0": "84c5f9ce",
+    "0.12.0": "fbde43ab",
+}
 CLUSTER, NAME, ZONE = "upgraded", "zk.upgraded.internal", "Z0123456789ABCDEFGHIJ"
 WAIT = ("status", "--wait", "--timeout", "20m")
 
