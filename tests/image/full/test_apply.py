@@ -132,8 +132,9 @@ def test_scaled_to_zero_without_a_backup_and_up_again(full_region: FullRegion, s
     applied = stack("empty")
     applied.change(min_size=0, settings={"backup": {"interval": 0}})
     zk = apply_and_wait_serving(applied)
-    before = read_cluster_record(zk)
+    cluster_id = read_cluster_record(zk)["cluster_id"]
     empty(applied)
+    generation = read_cluster_record(zk)["generation"]  # a member that outlives the last voter may have begun a reseed
     assert not full_region.objects("backups/", zk.plan.bucket)
     applied.apply("-var=desired_capacity=1")
     zk.wait_until(lambda: zk.living, "one is launched")
@@ -144,7 +145,7 @@ def test_scaled_to_zero_without_a_backup_and_up_again(full_region: FullRegion, s
         LONG_TIMEOUT_SECONDS,
     )
     after = read_cluster_record(zk)
-    assert [after[key] for key in ("cluster_id", "generation")] == [before[key] for key in ("cluster_id", "generation")]
+    assert (after["cluster_id"], after["generation"]) == (cluster_id, generation)
     told = len(full_region.story)
     assert applied.destroyed() == [applied.BUCKET]
     assert "zkboot-launch is deleted, ABANDON" in str(full_region.story[told:]), "whom the launch hook held is let go too"
