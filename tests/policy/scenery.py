@@ -51,6 +51,7 @@ from zkboot.policy.terms import (
     CONDITION_NO_QUORUM,
     CONDITION_NO_QUORUM_SEEN,
     CONDITION_ONLY_FAILING_MEMBER,
+    CONDITION_REPORTS_DUE,
     CONDITION_SERVER_NOT_SERVING,
     CONDITION_SERVER_STUCK,
     majority_lost_condition_name,
@@ -501,7 +502,8 @@ def observe_alone(s: Alone) -> Observation:
         if r
     }
     held = {
-        name: ConditionAge(PATIENCE[s.no_quorum], FOUND) for name in (CONDITION_NO_QUORUM, CONDITION_NO_QUORUM_SEEN)
+        name: ConditionAge(PATIENCE[s.no_quorum], FOUND)
+        for name in (CONDITION_NO_QUORUM, CONDITION_NO_QUORUM_SEEN, CONDITION_REPORTS_DUE)
     } | silence_of(s.server)
     if s.too_few == "long, before a raise":
         held[majority_lost_condition_name(REVISION - 1)] = ConditionAge(PATIENCE["long"], FOUND)

@@ -114,7 +114,8 @@ def wait_for_reports(view: ClusterView) -> Decision:
     awaited = [f"reports are missing from {unreported}"] if unreported else []
     if remaining_grace_seconds(view):
         awaited.append(f"waiting at least {view.observation.limits.staleness:.0f} s")
-    return make_decision(Action.WAIT, f"waiting: too few voters remain ({describe_lost_voters(view)}); {', '.join(awaited)}")
+    reason = ", ".join(awaited) or "the next cycle checks this again"
+    return make_decision(Action.WAIT, f"waiting: too few voters remain ({describe_lost_voters(view)}); {reason}")
 
 
 def describe_lost_voters(view: ClusterView) -> str:

@@ -15,7 +15,7 @@ from zkboot.model.cycle import NEXT_STEP_PREFIX
 from zkboot.policy import dead_hosts, majority_lost
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.row_helpers import condition_has_lasted
-from zkboot.policy.terms import CONDITION_NO_QUORUM, CONDITION_WAITING
+from zkboot.policy.terms import CONDITION_NO_QUORUM, CONDITION_REPORTS_DUE, CONDITION_WAITING
 
 DEAD_HOSTS_PAGE = "docs/dead-hosts.md"
 NO_QUORUM_PAGE = "docs/troubleshooting.md#no-quorum"
@@ -114,7 +114,7 @@ def is_returning(view: ClusterView, peer: Instance) -> bool:
 
 def is_silent(view: ClusterView, peer: Instance) -> bool:
     """Whether that instance has had the time to notice the lost quorum and to report, and has not done so."""
-    has_lasted = condition_has_lasted(view, CONDITION_NO_QUORUM, majority_lost.silence_timeout_seconds(view))
+    has_lasted = condition_has_lasted(view, CONDITION_REPORTS_DUE, majority_lost.silence_timeout_seconds(view))
     return has_lasted and majority_lost.instance_is_silent(view, peer.id) and not dead_hosts.is_starting_again(view, peer)
 
 

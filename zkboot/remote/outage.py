@@ -10,6 +10,7 @@ from zkboot.model import GenerationState, Instance, ReportedState
 from zkboot.policy import dead_hosts
 from zkboot.policy.operator_advice import DEAD_HOSTS_PAGE, NO_QUORUM_PAGE
 from zkboot.policy.ranking import candidates_on_disk, sort_newest_first
+from zkboot.policy.table import ROWS_BY_NUMBER
 from zkboot.policy.terms import lowest_possible_voter_count
 from zkboot.remote.causes import summarize_cause
 from zkboot.remote.cluster_facts import ClusterFacts, GroupInstance
@@ -53,7 +54,14 @@ def _may_serve_unseen(facts: ClusterFacts) -> bool:
     candidates = [member for member in facts.members if member.may_serve and member.may_vote]
     if facts.record.state is not GenerationState.CREATED:  # the seed serves alone at first
         return any(member.id in claimed or member.id == facts.record.seed for member in candidates)
+    candidates += [member for member in facts.members if member not in candidates and _has_awaited_seed(member)]
     return 2 * sum(member.id in claimed for member in candidates) > _count_voters(facts)
+
+
+def _has_awaited_seed(member: GroupInstance) -> bool:
+    """Whether the member's newest metrics are from before its generation was created. It may have become a voter since."""
+    row = ROWS_BY_NUMBER.get(member.metrics.get("Row", 0))
+    return row is not None and row.name == "await_seed"
 
 
 def _count_voters(facts: ClusterFacts) -> int:

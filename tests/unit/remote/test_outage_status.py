@@ -20,6 +20,7 @@ from zkboot.errors import UnknownFact
 from zkboot.loop.pause import Pause
 from zkboot.model import GenerationState, Report, ReportedState
 from zkboot.monitoring import metrics_collector
+from zkboot.policy.table import ROWS
 from zkboot.remote import cluster_facts, member_selection, recovery_facts, rollout_wait
 from zkboot.remote.cluster_facts import ClusterFacts, GroupInstance, ScalingActivity
 from zkboot.settings.keys import Aws, Node, Settings
@@ -190,6 +191,13 @@ def test_a_group_that_has_shrunk_since_the_last_report_is_not_called_down() -> N
     facts = gather({120: FOLLOWS}, i2=gone, i3=gone)
     assert format_status_text(facts).splitlines()[-1].startswith("down")
     assert format_status_text(facts._replace(desired=1)).splitlines()[-1].startswith("unknown")
+
+
+@pytest.mark.parametrize(("row", "health"), [("await_seed", "unknown"), ("await_election", "down")])
+def test_a_member_that_may_have_joined_its_seed_since_proves_no_outage(row: str, health: str) -> None:
+    (number,) = (candidate.number for candidate in ROWS if candidate.name == row)
+    facts = gather({}, {20: ALONE | {"Row": number}}, i3={"state": "terminated"})
+    assert format_status_text(facts).splitlines()[-1].startswith(health)
 
 
 def test_a_survivor_that_cannot_reach_s3_is_still_not_to_be_terminated() -> None:
