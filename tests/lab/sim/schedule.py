@@ -183,7 +183,7 @@ class Schedule:
 
         Interrupt a command that takes long. Cancel, on any node, a command that no longer has an owner. Let the group grow if a
         member waits for this. Accept a loss that only a setting forbids, and give up dead hosts that have the last data.
-        Force a termination that hangs.
+        Force a termination that hangs. Bring back the host of a seed that Auto Scaling has never called unhealthy.
         """
         for node in self.sim.living():
             self.sim.interrupt(node)
@@ -198,6 +198,9 @@ class Schedule:
             for node in self.sim.living():
                 if node.machine.host_failed and node.machine.state == "running":
                     self.sim.fleet.terminate(node.machine)
+        for node in self.sim.living():
+            if node.machine.host_failed and any(f"shows no progress, reboot {node.id} once" in other.said for other in up):
+                self.sim.repair_host(node)
         for machine in list(self.sim.fleet.machines.values()):
             if machine.state == "shutting-down" and machine.ended == math.inf:
                 self.sim.fleet.terminate(machine, force=True)

@@ -71,6 +71,7 @@ class StatusJudge:
         self._true_at: dict[Statement, float] = {}
         self._terminating_since: dict[str, float] = {}
         sim.cycle_ended = self._on_cycle_end
+        sim.power_ends = self._note_data  # a schedule may take the volume away before a cycle has ended
 
     @property
     def _now(self) -> float:
@@ -91,8 +92,7 @@ class StatusJudge:
         else:
             is_due = now >= min(sender.due_at, sender.run_ends_at)
             sender.run_ends_at = None if now >= sender.run_ends_at else sender.run_ends_at
-        if node.files.log is not None:
-            self._true_at["has data", node.id] = now
+        self._note_data(node)
         if is_due:
             self._note_what_is_true()
             sender.due_at = now + INTERVAL_SECONDS
@@ -165,6 +165,10 @@ class StatusJudge:
         return format_status_text(self.facts())
 
     # --- what is true
+
+    def _note_data(self, node: Node) -> None:
+        if node.files.log is not None:
+            self._true_at["has data", node.id] = self._now
 
     def _note_what_is_true(self) -> None:
         sim, now = self._sim, self._now

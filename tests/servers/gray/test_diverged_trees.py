@@ -175,6 +175,7 @@ def test_the_member_that_differs_is_the_last_right_one(watched: AlarmWatcher) ->
         make_wrong(zk, machine)
     zk.wait_until(lambda: zk.leader() in wrong, "the leader has given way to the majority", LONG_TIMEOUT_SECONDS)
     zk.wait_serving(3)
+    zk.wait_until(lambda: right.said("WARNING: .* has another tree"), "it has compared its tree", LONG_TIMEOUT_SECONDS)
     watched.wait_alarm("impaired")
     assert re.findall(r"the tree of server (\d+)", wrong[0].zkboot("status").stdout) == [str(claimed_server_id(zk, right))]
     assert right.zkboot("verify", "--drill").returncode == 1
@@ -194,4 +195,3 @@ def test_the_member_that_differs_is_the_last_right_one(watched: AlarmWatcher) ->
     for alarm in ("impaired", "drill-failed"):
         watched.wait_alarm(alarm, fires=False)
     assert "the tree of" not in right.zkboot("status").stdout
-    assert right.said("WARNING: .* has another tree")
