@@ -70,7 +70,7 @@ class Simulation(Scheduler):
         self.nodes: dict[str, Node] = {}
         self.arrived: Callable[[Node], None] = lambda node: None
         # Called after each cycle. A quick check that has passed has no result.
-        self.power_ends: Callable[[Node], None] = lambda node: None
+        self.cycle_interrupted: Callable[[], None] = lambda: None  # before a hold or the end of a node's power
         self.cycle_ended: Callable[[Node, cycle.CycleResult | None], None] = lambda node, result: None
         self.islands: dict[str, int] = {}  # address -> island; only addresses on the same island reach each other
         self.current: Node | None = None
@@ -111,7 +111,7 @@ class Simulation(Scheduler):
         self.wake(node, 0.1)
 
     def power_off(self, node: Node) -> None:
-        self.power_ends(node)
+        self.cycle_interrupted()
         node.up = False
         self.ensemble.end(node.address, silent=True)
         if self.chance("lost rename") and node.files.forget_rename(self.now):
@@ -304,6 +304,7 @@ class Simulation(Scheduler):
 
     def hold(self, node: Node, seconds: float) -> None:
         """Pause the node's running cycle for `seconds`."""
+        self.cycle_interrupted()
         boots = node.boots
         self.after(seconds, lambda: self._resume(node, boots))
         node.fiber.pause()

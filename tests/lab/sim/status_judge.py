@@ -71,7 +71,7 @@ class StatusJudge:
         self._true_at: dict[Statement, float] = {}
         self._terminating_since: dict[str, float] = {}
         sim.cycle_ended = self._on_cycle_end
-        sim.power_ends = self._note_data  # a schedule may take the volume away before a cycle has ended
+        sim.cycle_interrupted = self._note_what_is_true  # what the cycle has seen may be over before the cycle ends
 
     @property
     def _now(self) -> float:
@@ -92,7 +92,8 @@ class StatusJudge:
         else:
             is_due = now >= min(sender.due_at, sender.run_ends_at)
             sender.run_ends_at = None if now >= sender.run_ends_at else sender.run_ends_at
-        self._note_data(node)
+        if node.files.log is not None:
+            self._true_at["has data", node.id] = now
         if is_due:
             self._note_what_is_true()
             sender.due_at = now + INTERVAL_SECONDS
@@ -165,10 +166,6 @@ class StatusJudge:
         return format_status_text(self.facts())
 
     # --- what is true
-
-    def _note_data(self, node: Node) -> None:
-        if node.files.log is not None:
-            self._true_at["has data", node.id] = self._now
 
     def _note_what_is_true(self) -> None:
         sim, now = self._sim, self._now

@@ -14,6 +14,7 @@ from tests.lab.scenario_helpers import (
     NODE_STATE_FILE,
     assert_generation_created,
     assert_no_write_lost,
+    read_row_name,
     wait_for_log_line,
     wait_voters_and_observers,
     watch_launches,
@@ -115,7 +116,7 @@ def test_a_member_with_a_read_only_root_disk_asks_for_its_replacement(region: Re
 
 
 @pytest.mark.long
-def test_two_of_three_hang_and_the_successor_gives_the_command(region: Region, watched: AlarmWatcher) -> None:
+def test_two_of_three_hang_and_the_successor_advises_a_reboot(region: Region, watched: AlarmWatcher) -> None:
     zk = watched.group(3, {"timing": {"start_limit": 20}})
     zk.wait_serving(3)
     hanging, new = zk.followers(), watch_launches(zk)
@@ -128,11 +129,10 @@ def test_two_of_three_hang_and_the_successor_gives_the_command(region: Region, w
     zk.wait_until(lambda: region.lifecycle(first) == "Terminating:Wait", "Auto Scaling takes the first")
     region.autoscaling.complete("zk", "zkboot-terminate", first.instance_id, "CONTINUE")  # as its timeout does
     (successor,) = zk.wait_until(new, "one successor is launched")
-    wait_for_log_line(
-        successor, f"`aws ec2 terminate-instances --instance-ids {second.instance_id}`", region, LONG_TIMEOUT_SECONDS
-    )
-    assert region.lifecycle(second) == "InService"
-    region.terminate(second)
+    wait_for_log_line(successor, f"`aws ec2 reboot-instances --instance-ids {second.instance_id}`", region, LONG_TIMEOUT_SECONDS)
+    assert region.lifecycle(second) == "InService" and read_row_name(successor) == "await_election"
+    assert "terminate-instances" not in successor.zkboot("plan").stdout
+    region.terminate(second)  # the manual's last step, if the instance does not come back
     zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
     assert_generation_created(zk, 2)
     watched.wait_alarm("new-generation")
