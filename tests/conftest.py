@@ -12,14 +12,15 @@ import pytest
 from xdist.scheduler import LoadScopeScheduling
 
 # The tests of such a folder share a region, an image or an ensemble, which is slow to make and is made once in each process. A
-# folder's subfolders are not part of it. The longest come first, so that no worker is left alone with one at the end. The image
-# is built before its tests begin. A single file is listed only for its place in the order.
+# folder's subfolders are not part of it. The longest come first, so that no worker is left alone with one at the end. The first
+# folder builds the image, and its other folders come late enough not to wait for that. A single file is listed only for its place
+# in the order.
 TOGETHER = (
     "tests/image/full",
-    "tests/image/manual",
     "tests/runs/crash/test_crash_of_the_ensemble.py",
     "tests/scenarios/recovery",
     "tests/scenarios",
+    "tests/image/manual",
     "tests/sim/test_random.py",
     "tests/policy",
     "tests/terraform",
