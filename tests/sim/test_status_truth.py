@@ -47,8 +47,8 @@ def test_the_judge_finds_old_metrics_that_read_as_the_present(directed: Director
     judge, (survivor, follower, leader) = lose_two_hosts(directed)
     directed.wait(lambda: parse_server_column(judge.text())[survivor] == "no quorum", "the survivor's metrics arrive")
     assert f"{leader} leads, although a member has reported since that the quorum is lost" in judge.find_untruths(judge.text())
-    directed.run(8)
-    assert {f"{follower} serves", f"{leader} leads"} & set(judge.find_untruths(judge.text()))
+    too_old = {f"{follower} serves", f"{leader} leads"}
+    directed.wait(lambda: too_old & set(judge.find_untruths(judge.text())), "the dead hosts' metrics are too old to be true", 15)
 
 
 class Records(DnsRecords):

@@ -148,7 +148,8 @@ def collect_metrics(settings: Settings, outcome: CycleOutcome, address: str) -> 
     node_state = node_state_file.read_node_state(settings.node)
     mode = mntr.get("zk_server_state", "")
     serves = mode in SERVING_MODES
-    if serves and outcome.quorum is None and outcome.code == ReasonCode.BLOCKED and _is_write_answered(settings, address):
+    needs_proof = outcome.quorum is False or (outcome.quorum is None and outcome.code == ReasonCode.BLOCKED)
+    if serves and needs_proof and _is_write_answered(settings, address):
         yield "Quorum", 1
     else:
         yield "Quorum", judge_quorum(outcome, serves, node_state)
@@ -186,16 +187,16 @@ def collect_metrics(settings: Settings, outcome: CycleOutcome, address: str) -> 
 def judge_quorum(outcome: CycleOutcome, serves: bool, node_state: Mapping[str, Any]) -> int | None:
     """Return the metric `Quorum`, or None if it is unknown. `serves` is what this node's server says now.
 
-    A leader may continue for a while although it can commit nothing. So if the cycle got no session, a server that says that it
-    serves does not prove a quorum.
+    A leader may continue for a while although it can commit nothing. So if the cycle got no session, or found no
+    quorum, a server that says that it serves does not prove a quorum.
     """
     if serves and node_state.get("stalled"):
         return 0
-    return None if outcome.quorum is None else int(serves or outcome.quorum)
+    return None if outcome.quorum is None or (serves and not outcome.quorum) else int(outcome.quorum)
 
 
 def _is_write_answered(settings: Settings, address: str) -> bool:
-    """Whether a health probe proves the quorum, which a blocked zkboot has not found out in its cycle."""
+    """Whether a health probe proves the quorum, which zkboot has not found in its cycle."""
     with contextlib.suppress(OSError):
         probe = probe_member(settings, address)
         return probe is not None and probe.seconds is not None

@@ -127,7 +127,7 @@ def may_still_boot(started_at: float, now: float, start_limit: float) -> bool:
 
 
 def is_unresponsive_member(view: ClusterView, instance: Instance) -> bool:
-    """Whether a member that ought to report, or to join a new generation, has not done so for a long time."""
+    """Whether a member that ought to report, to restore, or to join a new generation, has not done so for a long time."""
     record, seconds = view.record, majority_lost.silence_timeout_seconds(view)
     if record is None:
         return False
@@ -137,6 +137,8 @@ def is_unresponsive_member(view: ClusterView, instance: Instance) -> bool:
         return is_missing and condition_has_lasted(view, CONDITION_WAITING, seconds)
     if not condition_has_lasted(view, CONDITION_NO_QUORUM, seconds) or not majority_lost.instance_is_silent(view, instance.id):
         return False
+    if majority_lost.is_restore_overdue(view, instance.id):
+        return True
     if should_wait_for_seed(view):
         return instance.id == record.seed or (instance.id in view.surviving_instances and reports_data(view, instance.id))
     return instance.id in view.surviving_instances and not majority_lost.has_reported_empty_disk(view, instance.id)

@@ -19,8 +19,8 @@ from zkboot.policy.cluster_creation import advise_adoption
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.data_loss import backup_is_lossless, data_is_lossless, generation_may_have_writes
 from zkboot.policy.ranking import DataRank
-from zkboot.policy.row_helpers import MAY_LOSE_WRITES, make_decision, make_halt_decision, termination_reason
-from zkboot.policy.terms import election_rank, majority_of
+from zkboot.policy.row_helpers import MAY_LOSE_WRITES, condition_has_lasted, make_decision, make_halt_decision, termination_reason
+from zkboot.policy.terms import election_rank, majority_of, restore_due_condition_name
 
 MAX_STREAM_LAG_SECONDS = 4.0  # a bucket may lack the writes of this time although its stream works
 S3_CLOCK_SKEW_SECONDS = 2.0  # S3 may date an object this much later than the listing that shows it
@@ -300,6 +300,11 @@ def choose_restoring_instance(view: ClusterView) -> str:
     return next((i for _, i, _ in view.ranked_survivor_data if i not in view.observer_group_instances), None) or min(
         eligible, default=""
     )
+
+
+def is_restore_overdue(view: ClusterView, instance_id: str) -> bool:
+    """Whether that instance has long been chosen for the restore. With an empty disk, it gives no other sign of life."""
+    return condition_has_lasted(view, restore_due_condition_name(instance_id), silence_timeout_seconds(view))
 
 
 def cluster_never_had_data(view: ClusterView) -> bool:

@@ -15,7 +15,7 @@ from zkboot.model.cycle import NEXT_STEP_PREFIX
 from zkboot.policy import dead_hosts, majority_lost
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.row_helpers import condition_has_lasted
-from zkboot.policy.terms import CONDITION_NO_QUORUM, CONDITION_REPORTS_DUE, CONDITION_WAITING
+from zkboot.policy.terms import CONDITION_NO_QUORUM, CONDITION_REPORTS_DUE, CONDITION_WAITING, restore_due_condition_name
 
 DEAD_HOSTS_PAGE = "docs/dead-hosts.md"
 NO_QUORUM_PAGE = "docs/troubleshooting.md#no-quorum"
@@ -29,6 +29,9 @@ def add_operator_advice(view: ClusterView, decision: Decision) -> Decision:
         decision = decision._replace(conditions=(*decision.conditions, *map(shutdown_condition_name, shutting_down)))
     if decision.action is not Action.WAIT:
         return decision
+    if decision.name == "restore":
+        chosen = list_awaited_instances(view, decision)
+        decision = decision._replace(conditions=(*decision.conditions, *map(restore_due_condition_name, chosen)))
     if waits_for_peers(view, decision):
         decision = add_steps(view, decision)
         decision = decision._replace(heals_by_itself=decision.heals_by_itself or seed_is_at_work(view, decision))
@@ -127,7 +130,8 @@ def is_dead(view: ClusterView, peer: Instance) -> bool:
 def is_suspect(view: ClusterView, decision: Decision, peer: Instance) -> bool:
     """Whether that instance may hang, although AWS finds no fault. A seed writes no report while it builds its disk."""
     may_be_building = decision.name == "await_seed" and not has_waited_too_long_for_seed(view)
-    return peer.state == "running" and not peer.unhealthy and is_silent(view, peer) and not may_be_building
+    may_still_begin = decision.name == "restore" and not majority_lost.is_restore_overdue(view, peer.id)
+    return peer.state == "running" and not peer.unhealthy and is_silent(view, peer) and not (may_be_building or may_still_begin)
 
 
 def seed_is_at_work(view: ClusterView, decision: Decision) -> bool:

@@ -36,6 +36,11 @@ def unlisted_condition_name(instance_id: str) -> str:
     return f"not listed {instance_id}"
 
 
+def restore_due_condition_name(instance_id: str) -> str:
+    """Return the name of the timed condition that this node waits for that instance to begin the restore."""
+    return f"restore due on {instance_id}"
+
+
 def majority_lost_condition_name(revision: int) -> str:
     """Return the name of the timed condition that too few voters remain, at that revision of the record.
 

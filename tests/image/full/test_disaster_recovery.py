@@ -302,10 +302,11 @@ def find_the_last_whole_copy(walk: Walk) -> None:
     assert walk.began is not None
     walk.copies.apply(writers={}, readers={"orders": [ONCALL, role(CLEAN)]})
     walk.allow(json.dumps({"Version": "2012-10-17", "Statement": vault.read_statements(COPIES, "orders")}))
-    walk.type(f"zkboot verify --from {PLACE}", code=1)
-    then = f"--from {PLACE} --as-of {format_time(walk.began.second)}"
-    assert "verified" in walk.type(f"zkboot verify {then}")
-    assert "created" in walk.type(f"zkboot history /configs/app {then} --of {walk.ids[THIRD]}")
+    then, cluster = f"--from {PLACE} --as-of {format_time(walk.began.second)}", f"--of {walk.ids[THIRD]}"
+    assert f"`{cluster}`" in walk.type(f"zkboot verify {then}", code=1), "the copy has the backups of three clusters"
+    walk.type(f"zkboot verify --from {PLACE} {cluster}", code=1)
+    assert "verified" in walk.type(f"zkboot verify {then} {cluster}")
+    assert "created" in walk.type(f"zkboot history /configs/app {then} {cluster}")
 
 
 def a_clean_account(walk: Walk) -> None:

@@ -223,6 +223,7 @@ class NodeBackups(node_backups.NodeBackups):
 
     def upload_log_tail(self, identity: ClusterIdentity, server_id: int, zxid: int) -> None:
         self._asked("send rest")
+        self._all.stream.rests[zxid] = list(self._node.files.log or [])
         super().upload_log_tail(identity, server_id, zxid)
 
     def _open_log_reader(self) -> streams.Tail:

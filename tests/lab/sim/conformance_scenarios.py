@@ -203,7 +203,10 @@ def who_promised_a_later_epoch_follows_only_after_an_election(
     away.refuses_its_leader()
     facts: Facts = [modes_of(first, away, other)[1]]
     kill(first, other)
-    start(first, other)
+    # One after the other. Else the two could elect an epoch below one that the third has just promised in a broken-off election.
+    first.start()
+    wait_for_leader(first, away)
+    other.start()
     wait_for_leader(first, away, other)
     return [*facts, configuration_version(first) >> 32]
 

@@ -180,6 +180,7 @@ class StreamOracle:
     def __init__(self) -> None:
         self.arrived: dict[int, float] = {}  # by transaction: when its first segment arrived
         self._histories: list[list[Transaction]] = []  # the history up to the end of each segment
+        self.rests: dict[int, list[Transaction]] = {}  # the logs whose rest a stopped member has sent, by their last zxid
 
     def landed(self, history: list[Transaction], after: int, now: float) -> None:
         self._histories.append(history)
@@ -201,5 +202,5 @@ class StreamOracle:
 
     def upto(self, last: int) -> list[Transaction]:
         """Return the history up to this transaction."""
-        whole = next(history for history in self._histories if history and history[-1].zxid >= last)
+        whole = self.rests.get(last) or next(history for history in self._histories if history and history[-1].zxid >= last)
         return whole[: bisect_right(whole, last, key=zxid_of)]
