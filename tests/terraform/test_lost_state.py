@@ -15,7 +15,7 @@ from tests.terraform.account import Account, Edit, open_account
 
 PAGE = (CHECKOUT / "docs/lost-terraform-state.md").read_text()
 SCRIPT = MODULE_DIR / "recover_state.py"
-FORMER_RELEASE = "84c5f9ce"  # 0.11.0
+FORMER_RELEASE = "fbde43ab"  # 0.12.0
 APPLY = ("apply", "-auto-approve")
 MODULE = "# more of the module"
 # The provider waits a long time for these resources.
