@@ -3,6 +3,7 @@
 import json
 import os
 import shlex
+import shutil
 import subprocess
 import sys
 from collections.abc import Sequence
@@ -24,6 +25,7 @@ FILESYSTEM_MIRROR_CONFIG = 'provider_installation {{\n  filesystem_mirror {{\n  
 
 def operator_environment(region: FullRegion) -> dict[str, str]:
     """Return the environment of an operator whose AWS is this region. Raises NotPossibleHere without Terraform's provider."""
+    shutil.rmtree(region.path / "provider", ignore_errors=True)  # of an earlier check in this region
     try:
         copy = copy_and_init_module(region.path / "provider", EXAMPLE)
     except NoTerraform as error:

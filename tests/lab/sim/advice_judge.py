@@ -19,6 +19,7 @@ BREAKS_ITS_PROMISE = "advice: a step loses writes although it says that it loses
 COUNTS_DEAD_VOTERS = "advice: dead hosts are counted as voters that can vote"
 STATUS_OFFERS_TERMINATION = "advice: `status` offers a termination that can lose writes"
 NOTICE_SECONDS = 45.0  # the time in which the other nodes must have noticed that a host has failed, or has returned
+STANDSTILL_SECONDS = 30.0  # a zkboot that has begun no cycle for so long writes no report
 
 
 def list_printed_texts(result: CycleResult) -> tuple[str, str]:
@@ -90,7 +91,8 @@ class AdviceJudge:
 
     def _shows_progress(self, node: Node, author: Node) -> bool:
         """Whether that node has long been running. A host that returns stays unhealthy, so its return must be visible."""
-        is_hidden = node.machine.unhealthy and not (node.aws and self._sim.reach(node.address, author.address))
+        is_held_up = node.last_at < author.last_at - STANDSTILL_SECONDS
+        is_hidden = node.machine.unhealthy and (is_held_up or not (node.aws and self._sim.reach(node.address, author.address)))
         return node.up and node.booted < author.last_at - NOTICE_SECONDS and not is_hidden
 
     def _list_dead_members(self, author: Node) -> list[Node]:
