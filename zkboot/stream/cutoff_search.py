@@ -13,7 +13,7 @@ from itertools import chain
 from typing import NamedTuple
 
 from zkboot.errors import DamagedData
-from zkboot.stream.lineage_markers import ALL_ZXIDS
+from zkboot.stream.lineage_markers import ALL_ZXIDS, find_origin_generation
 from zkboot.stream.point_in_time import LATEST, RestorePoint
 from zkboot.stream.replay import Stream
 from zkboot.stream.segments import Position, Segment
@@ -51,7 +51,9 @@ def _find_cutoff_among(readable: Sequence[Segment], stream: Stream, restore_poin
     end = ascending[index - 1].end if index else Position(0, 0)
     if index == len(ascending):
         # The final segment may be a heartbeat, or the beginning of a generation that has made no transaction yet.
-        if readable and (restore_point == LATEST or not ascending or readable[-1].last_zxid == end.zxid):
+        # A heartbeat does not say when its transaction was made, so it cannot stand for segments that are damaged.
+        has_no_transactions = not ascending and len(readable) == len(stream.segments)
+        if readable and (restore_point == LATEST or has_no_transactions or readable[-1].last_zxid == end.zxid):
             end = readable[-1].end
         return _add_gap(stream, end, ALL_ZXIDS)
     segment = ascending[index]
@@ -137,13 +139,16 @@ def _read_blocks(stream: Stream, segment: Segment) -> list[LogBlock]:
 def _add_gap(stream: Stream, end: Position, first_excluded_zxid: int) -> Cutoff:
     """Return the cutoff at `end`, with a gap if the bucket names transactions between it and the first excluded transaction."""
     metadata = stream.metadata
+    # A seed uploads its inherited logs again. The generation that made them may have gone on before the restore point.
+    is_before_a_transaction = first_excluded_zxid != ALL_ZXIDS
+    first_generation = find_origin_generation(*end, metadata.lineage_markers) if is_before_a_transaction else end.generation
     listed = (*stream.segments, *metadata.marked_segments)
     named = ((segment.generation, zxid) for segment in listed for zxid in (segment.after_zxid, segment.last_zxid))
     missing = (
         zxid
         for generation, zxid in chain(named, metadata.committed)
         if end.zxid < zxid < first_excluded_zxid
-        and generation >= end.generation
+        and generation >= first_generation
         and not stream.is_from_other_cluster(generation, zxid)
     )
     return Cutoff(*end, max(missing, default=0))

@@ -69,6 +69,13 @@ def find_lineage(generation: int, markers: Mapping[int, LineageMarker]) -> int:
     return 0
 
 
+def find_origin_generation(generation: int, zxid: int, markers: Mapping[int, LineageMarker]) -> int:
+    """Return the generation that made a transaction of this generation's logs, which may be inherited from its ancestors."""
+    while (marker := markers.get(generation)) and zxid <= marker.zxid and marker.parent_generation:
+        generation = marker.parent_generation
+    return generation
+
+
 def find_kept_zxids(generation: int, markers: Mapping[int, LineageMarker]) -> dict[int, int]:
     """Return a generation and its ancestors, newest first, each with its last zxid that no restore has discarded since."""
     kept_zxids: dict[int, int] = {}

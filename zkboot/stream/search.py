@@ -16,6 +16,7 @@ from zkboot.backup.repository import BackupRepository, BackupWithManifest
 from zkboot.errors import UsageError, ZkbootError
 from zkboot.stream import clock_jumps, reach
 from zkboot.stream.cutoff_search import Cutoff, find_cutoff
+from zkboot.stream.lineage_markers import find_origin_generation
 from zkboot.stream.point_in_time import (
     LATEST,
     RestoreChain,
@@ -120,7 +121,9 @@ def _has_passed_cutoff(stream: Stream, backup: Manifest, cutoff: Cutoff, restore
     if backup.cluster_id != stream.metadata.cluster_id:
         return False
     if (backup.generation, backup.last) < cutoff[:2]:
-        # The logs that a move back has brought along may be all that is left of the stream after this backup.
+        # The logs that a restore or a move back has brought along may be all that is left of the stream around this backup.
+        if cutoff.last_zxid < backup.last <= cutoff.gap_end_zxid:
+            return True
         return restore_point.zxid == backup.last + 1 and stream.is_from_other_cluster(cutoff.generation, backup.last + 1)
     if restore_point.zxid is None:
         return True
@@ -172,14 +175,7 @@ def _describe_end_of_generation(stream: Stream, chain: RestoreChain, restore_poi
 
     Writes that were never uploaded leave no trace. If the bucket was unreachable before the hosts failed, they can be many.
     """
-    generation = chain.generation
-    # The chain may end in the logs that a seed has inherited and uploaded again.
-    while (
-        (marker := stream.metadata.lineage_markers.get(generation))
-        and chain.last_zxid <= marker.zxid
-        and marker.parent_generation
-    ):
-        generation = marker.parent_generation
+    generation = find_origin_generation(chain.generation, chain.last_zxid, stream.metadata.lineage_markers)
     known = [*stream.metadata.committed, *(segment.end for segment in stream.segments)]
     goes_on = any(position.generation == generation and position.zxid > chain.last_zxid for position in known)
     if restore_point.timestamp is None or goes_on or all(position.generation <= generation for position in known):

@@ -251,7 +251,7 @@ def move(life: Life, random: Random) -> None:
     life.copy.unreachable_until = 0.0
     question = judge.ask_for_latest(old, life.copy)
     flags = f"--clients-stay-here --replace-live {CONFIRM}{' --planned-move' if is_planned else ''}"
-    answer = life.type(f"restore{question.flags()} {flags}", new)
+    answer = life.obey_advice(lambda: life.type(f"restore{question.flags()} {flags}", new))
     require(not (must_be_lossless and answer.error), "lossy stop", "the planned move is refused")
     if not (is_planned and answer.error):
         questions.judge_restore(life, question, answer)

@@ -61,11 +61,19 @@ def draw_point(question: Question, random: Random) -> Question:
     if random.random() < 0.25:
         periods = [period for period in periods if period.state not in question.holdings.streamed] or periods
     state, began, ended = periods[int(random.random() * len(periods))]
-    if random.random() < 0.4 and state.parent:
+    if random.random() < 0.4 and state.parent and not _is_shadowed_by_an_import(question, state):
         return question._replace(expected=state.parent, point=hex(state.zxid))
     began = max(began, oldest) + 0.001
     ended = max(min(ended, now), began)
     return ask_for_time(question, random.choice((began, ended, random.uniform(began, ended))))
+
+
+def _is_shadowed_by_an_import(question: Question, state: State) -> bool:
+    """Whether the stream has lost this transaction, and imported data ends earlier in an epoch of the same number."""
+    had = (period.state for period in question.cluster.timeline.periods)
+    return state not in question.holdings.streamed and any(
+        other.maker[0] == "foreign" and other.zxid >> 32 == state.zxid >> 32 and other.zxid < state.zxid for other in had
+    )
 
 
 def ask_for_time(question: Question, time: float) -> Question:

@@ -155,7 +155,10 @@ def drill(life: Life, random: Random) -> None:
     if has_read_damage:
         life.counts["failed drills"] += 1
         known_damage = set(bucket.damage_read)
-        life.clock.sleep(HOUR + 20 * MINUTE)
+        life.clock.sleep(HOUR)
+        cluster.probe_health()
+        cluster.ship()  # real members upload each minute, and an upload proves a gap before it only when it is a minute old
+        life.clock.sleep(20 * MINUTE)
         life.pass_time(0)
         if known_damage >= bucket.originals.keys():
             is_safe = life.oracle.find_holdings(bucket, cluster.id).can_restore(cluster.state)
