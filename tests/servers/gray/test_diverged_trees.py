@@ -137,21 +137,28 @@ def test_a_restore_whose_digests_do_not_match_serves_and_warns(region: Region) -
     assert re.search("healthy: .*WARNING: .* does not match its digests", seed.zkboot("plan").stdout)
 
 
-@pytest.mark.slow
-def test_an_only_voter_that_answers_no_reads_is_restarted(region: Region) -> None:
-    zk = create_reported_ensemble(region, 1)
-    (voter,) = zk.living
+def block_server_until_its_restart(zk: Group, voter: Machine) -> None:
+    """Send a malformed request while the server cannot flush its log, and wait until the server serves again."""
     server, log = voter.server_pid, voter.root / "var/zkboot/zookeeper.log"
+    failures = log.read_text().count("Failed to process")
     with socket.create_connection((voter.address, voter.client_port), 20) as connection:
         connection.sendall(framed(CONNECT_REQUEST))
         connection.recv(1024)
         with stall_thread(server, FSYNC_THREAD):
             connection.sendall(framed(CREATE, SECOND_GREETING))
-            zk.wait_until(lambda: "Failed to process" in log.read_text(), "the server has met the malformed request")
-    zk.wait_until(
-        lambda: voter.said("is restarted: it answers writes, but no reads"), "zkboot restarts the server", LONG_TIMEOUT_SECONDS
-    )
+            zk.wait_until(lambda: log.read_text().count("Failed to process") > failures, "the server has met the request")
     wait_serving_after_restart(zk, voter, server)
+
+
+@pytest.mark.slow
+def test_an_only_voter_that_answers_no_reads_is_restarted(region: Region) -> None:
+    zk = create_reported_ensemble(region, 1)
+    (voter,) = zk.living
+    for _ in range(3):  # in a rare race, the request blocks the writes too, and the restart then has that cause
+        block_server_until_its_restart(zk, voter)
+        if voter.said("is restarted: it answers writes, but no reads"):
+            break
+    assert voter.said("is restarted: it answers writes, but no reads")
     with ensemble.client(voter.address) as client:
         assert client.exists_async("/").get(timeout=20)
 
