@@ -154,7 +154,7 @@ def block_server_until_its_restart(zk: Group, voter: Machine) -> None:
 def test_an_only_voter_that_answers_no_reads_is_restarted(region: Region) -> None:
     zk = create_reported_ensemble(region, 1)
     (voter,) = zk.living
-    for _ in range(3):  # in a rare race, the request blocks the writes too, and the restart then has that cause
+    for _ in range(8):  # in a race, the request blocks the writes too, and the restart then has that cause
         block_server_until_its_restart(zk, voter)
         if voter.said("is restarted: it answers writes, but no reads"):
             break
