@@ -12,7 +12,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, TypeVar
 
-from tests.lab import servers
+from tests.lab import processes, servers
 from tests.lab.servers import Member
 from tests.lab.sim.aws import Machine
 from tests.lab.sim.ensemble import ConnectionLost
@@ -88,9 +88,7 @@ class RealMember(ScenarioMember, servers.Machine):
     kill = servers.Machine.kill
 
     def freeze(self) -> None:
-        os.kill(self._pid(), signal.SIGSTOP)
-        stat = Path(f"/proc/{self._pid()}/stat")
-        self.wait("a process to stand still", lambda: stat.read_text().rpartition(")")[2].split()[0] == "T")
+        processes.freeze([self._pid()])
 
     def thaw(self) -> None:
         os.kill(self._pid(), signal.SIGCONT)

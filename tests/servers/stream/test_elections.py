@@ -1,13 +1,12 @@
 """Leaders die with proposals that no other server got. The stream has the ensemble's history all the same, and nothing else."""
 
-import os
 import re
-import signal
 import time
 from pathlib import Path
 
 import pytest
 
+from tests.lab import processes
 from tests.lab.servers import IDENTITY, Machine, open_machines, wait_for
 from tests.lab.stream import STREAMS_PREFIX, MemoryBucket
 from tests.servers.backup.ensemble import client
@@ -44,9 +43,8 @@ def die_with_proposals(leader: Machine, others: list[Machine]) -> None:
     """Let the leader log proposals that the others do not get, then kill all of them."""
     log = max((leader.data / "version-2").glob("log.*"), key=lambda path: int(path.suffix[1:], 16))
     with client(leader, SESSION) as zk:
-        pids = [int((machine.root / "run/zookeeper.pid").read_text().split()[0]) for machine in others]
-        for pid in pids:
-            os.kill(pid, signal.SIGSTOP)
+        # STOP alone is not enough: a server's other threads run on until the thread that got the signal is scheduled.
+        processes.freeze(int((machine.root / "run/zookeeper.pid").read_text().split()[0]) for machine in others)
         for _ in range(20):
             zk.create_async("/dead-", sequence=True)
         wait_for("the leader logs its proposals", lambda: log.read_bytes().count(b"/dead-") >= 20)
