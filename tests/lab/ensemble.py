@@ -41,7 +41,12 @@ def query_srvr(address: str, timeout: float = 1.0, port: int = CLIENT_PORT) -> S
 
 def count_voters(leader: str) -> int:
     """Return how many voters the leader's configuration has, without a client session. 0 if that server does not lead."""
-    match = re.search(r"^zk_quorum_size\t(\d+)", _send_four_letter_word(b"mntr", leader, 1.0, CLIENT_PORT), re.MULTILINE)
+    return read_metric(leader, "zk_quorum_size")
+
+
+def read_metric(address: str, name: str) -> int:
+    """Return a number of a server's `mntr`, or 0 if the server does not answer or has no such metric."""
+    match = re.search(rf"^{name}\t(\d+)", _send_four_letter_word(b"mntr", address, 1.0, CLIENT_PORT), re.MULTILINE)
     return int(match[1]) if match else 0
 
 

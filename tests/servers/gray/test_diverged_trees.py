@@ -5,6 +5,7 @@ import re
 import socket
 import struct
 from contextlib import suppress
+from functools import partial
 
 import pytest
 from kazoo.exceptions import KazooException
@@ -137,27 +138,25 @@ def test_a_restore_whose_digests_do_not_match_serves_and_warns(region: Region) -
     assert re.search("healthy: .*WARNING: .* does not match its digests", seed.zkboot("plan").stdout)
 
 
-def block_server_until_its_restart(zk: Group, voter: Machine) -> None:
-    """Send a malformed request while the server cannot flush its log, and wait until the server serves again."""
-    server, log = voter.server_pid, voter.root / "var/zkboot/zookeeper.log"
-    failures = log.read_text().count("Failed to process")
-    with socket.create_connection((voter.address, voter.client_port), 20) as connection:
-        connection.sendall(framed(CONNECT_REQUEST))
-        connection.recv(1024)
-        with stall_thread(server, FSYNC_THREAD):
-            connection.sendall(framed(CREATE, SECOND_GREETING))
-            zk.wait_until(lambda: log.read_text().count("Failed to process") > failures, "the server has met the request")
-    wait_serving_after_restart(zk, voter, server)
-
-
 @pytest.mark.slow
 def test_an_only_voter_that_answers_no_reads_is_restarted(region: Region) -> None:
+    """The server proposes the malformed request with the zxid of the write before it.
+
+    If that write is not committed yet, only the reads are blocked. Otherwise the second proposal would block all writes too.
+    """
     zk = create_reported_ensemble(region, 1)
     (voter,) = zk.living
-    for _ in range(8):  # in a race, the request blocks the writes too, and the restart then has that cause
-        block_server_until_its_restart(zk, voter)
-        if voter.said("is restarted: it answers writes, but no reads"):
-            break
+    server, log = voter.server_pid, voter.root / "var/zkboot/zookeeper.log"
+    count_proposals = partial(ensemble.read_metric, voter.address, "zk_proposal_count")
+    with between_cycles(voter), socket.create_connection((voter.address, voter.client_port), 20) as connection:
+        connection.sendall(framed(CONNECT_REQUEST))
+        connection.recv(1024)
+        before = zk.wait_until(count_proposals, "the server counts its proposals")
+        with stall_thread(server, FSYNC_THREAD):
+            connection.sendall(framed(CREATE, SECOND_GREETING))
+            zk.wait_until(lambda: "Failed to process" in log.read_text(), "the server has met the request")
+            zk.wait_until(lambda: count_proposals() >= before + 2, "the server has proposed both")
+    zk.wait_until(lambda: voter.server_pid not in (0, server) and voter.answer(), "it serves again", LONG_TIMEOUT_SECONDS)
     assert voter.said("is restarted: it answers writes, but no reads")
     with ensemble.client(voter.address) as client:
         assert client.exists_async("/").get(timeout=20)
