@@ -14,6 +14,7 @@ from tests.tools.lives.oracle import Holdings, require
 from tests.tools.lives.stores import DAY, HOUR, MINUTE, Bucket
 from tests.tools.lives.tree import State, Tree, Znode
 from zkboot.text import format_time_with_ms
+from zkboot.zxids import epoch_of
 
 AGE_PATTERN = re.compile(r"([-0-9.]+) (s|min|h|d) (?:ago|old)")
 SECONDS_PER_UNIT = {"s": 1, "min": MINUTE, "h": HOUR, "d": DAY}
@@ -72,7 +73,7 @@ def _is_shadowed_by_an_import(question: Question, state: State) -> bool:
     """Whether the stream has lost this transaction, and imported data ends earlier in an epoch of the same number."""
     had = (period.state for period in question.cluster.timeline.periods)
     return state not in question.holdings.streamed and any(
-        other.maker[0] == "foreign" and other.zxid >> 32 == state.zxid >> 32 and other.zxid < state.zxid for other in had
+        other.maker[0] == "foreign" and epoch_of(other.zxid) == epoch_of(state.zxid) and other.zxid < state.zxid for other in had
     )
 
 
