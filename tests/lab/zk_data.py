@@ -22,10 +22,10 @@ def write_log(folder: Path, zxids: Iterable[int], padding: int = 1000) -> Path:
     return path
 
 
-def pack_znode(path: str, data: bytes | None = b"", acls: int = -1, owner: int = 0) -> bytes:
+def pack_znode(path: str, data: bytes | None = b"", acls: int = -1, owner: int = 0, czxid: int = 1) -> bytes:
     """Return a znode in the format of a snapshot. `acls` is the number of a list of ACLs in the snapshot; -1 means no list."""
     length = -1 if data is None else len(data)
-    stat = struct.pack(">qqqqiiiqq", 1, 1, 1_700_000_000_000, 1_700_000_000_000, 0, 0, 0, owner, 1)
+    stat = struct.pack(">qqqqiiiqq", czxid, 1, 1_700_000_000_000, 1_700_000_000_000, 0, 0, 0, owner, 1)
     return pack_string(path) + struct.pack(">i", length) + (data or b"") + struct.pack(">q", acls) + stat
 
 

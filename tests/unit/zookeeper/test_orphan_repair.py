@@ -1,5 +1,6 @@
 """A snapshot holds the children of a parent that its replay deletes and creates again."""
 
+import tracemalloc
 from pathlib import Path
 
 import pytest
@@ -16,7 +17,7 @@ CHILDREN = (pack_znode("/made/a", None), pack_znode("/made/a/b", bytes(2 << 20))
 
 
 def write_tree(folder: Path, *children: bytes, zxid: int = 0, fuzzy_end: int = 4, version: str = "3.9") -> Path:
-    """Write a snapshot in which each znode has the czxid 1."""
+    """Write a snapshot whose own znodes have the czxid 1."""
     content = pack_tree(*default_znodes(b""), *children, pack_znode("/other"))
     return write_snapshot(folder / "version-2", zxid, fuzzy_end, version=version, content=content)
 
@@ -42,6 +43,31 @@ def test_other_children_stay(tmp_path: Path, zxid: int, logged: tuple[jute.Trans
     snapshot = write_tree(tmp_path, *CHILDREN, zxid=zxid)
     jute.write_log(snapshot.parent, zxid + 1, *logged)
     assert snapshot.read_bytes() == repair(snapshot)
+
+
+@pytest.fixture
+def deletions(monkeypatch: pytest.MonkeyPatch) -> list[jute.Transaction]:
+    """Deletions of 30 MB of paths, which is far more than the repair keeps if it does not know when the snapshot ended."""
+    monkeypatch.setattr(orphan_repair, "MAX_PATHS_WITHOUT_END", 10)
+    return [jute.delete(f"/other/{number:010000}") for number in range(3000)]
+
+
+def test_a_long_log_after_a_snapshot_without_a_digest_fills_no_memory(tmp_path: Path, deletions: list[jute.Transaction]) -> None:
+    snapshot = write_tree(tmp_path, CHILDREN[0], version="3.4")
+    jute.write_log(snapshot.parent, 1, *RECREATION[:3], *deletions)
+    tracemalloc.start()
+    try:
+        repaired, peak_bytes = repair(snapshot), tracemalloc.get_traced_memory()[1]
+    finally:
+        tracemalloc.stop()
+    assert repaired == write_tree(tmp_path / "expected", version="3.4").read_bytes()
+    assert peak_bytes < 15_000_000
+
+
+def test_a_child_leaves_the_snapshot_also_after_very_many_deletions(tmp_path: Path, deletions: list[jute.Transaction]) -> None:
+    snapshot = write_tree(tmp_path, pack_znode("/made/a", czxid=len(deletions) + 3), version="3.4")
+    jute.write_log(snapshot.parent, 1, *deletions, *RECREATION[:3])
+    assert repair(snapshot) == write_tree(tmp_path / "expected", version="3.4").read_bytes()
 
 
 def test_a_damaged_snapshot_gets_no_new_seal(tmp_path: Path) -> None:

@@ -21,20 +21,31 @@ from zkboot.zookeeper.file_formats.transactions import CREATE, DELETE
 
 # This struct is applied behind the data of a znode in a snapshot.
 CZXID_STRUCT = struct.Struct(">8xq")
+MAX_PATHS_WITHOUT_END = 100_000  # about 15 MB
 
 
 def remove_future_orphans(
     snapshot: data_files.SnapshotInfo, snapshot_folder: str, log_folder: str, max_record_bytes: int
 ) -> None:
     """Take the znodes that a replay would orphan out of a snapshot in a version-2 folder. Raises DamagedData, OSError."""
-    if children := _find_children_of_recreated_parents(snapshot, log_folder, max_record_bytes):
-        path = dict(data_files.list_data_files(snapshot_folder, data_files.SNAPSHOT_PREFIX))[snapshot.zxid]
+    if children := _find_children_of_recreated_parents(snapshot, snapshot_folder, log_folder, max_record_bytes):
+        path = _find_snapshot_path(snapshot, snapshot_folder)
         if removals := list(_plan_removals(path, snapshot.zxid, children)):
             snapshot_editor.edit_snapshot(path, removals)
 
 
-def _find_children_of_recreated_parents(snapshot: data_files.SnapshotInfo, log_folder: str, max_record_bytes: int) -> set[bytes]:
-    """Return the paths that were created after a deletion of their parent, while the snapshot may have been written."""
+def _find_snapshot_path(snapshot: data_files.SnapshotInfo, snapshot_folder: str) -> str:
+    return dict(data_files.list_data_files(snapshot_folder, data_files.SNAPSHOT_PREFIX))[snapshot.zxid]
+
+
+def _find_children_of_recreated_parents(
+    snapshot: data_files.SnapshotInfo, snapshot_folder: str, log_folder: str, max_record_bytes: int
+) -> set[bytes]:
+    """Return the paths that were created after a deletion of their parent, while the snapshot may have been written.
+
+    Not every snapshot's digest says when that time ended. Its newest znode is an end too, because no later creation is in the
+    snapshot. But finding that znode takes seconds in a large tree, so it is done only if the paths would fill the memory.
+    """
     is_end_known = snapshot.digest is not None and snapshot.digest[0] >= snapshot.zxid
     last_zxid = snapshot.fuzzy_end_zxid + 1 if is_end_known else sys.maxsize
     deleted: set[bytes] = set()
@@ -47,9 +58,17 @@ def _find_children_of_recreated_parents(snapshot: data_files.SnapshotInfo, log_f
                     deleted.add(path)
                 elif kind == CREATE and path.rpartition(b"/")[0] in deleted:
                     children.add(path)
+            if last_zxid == sys.maxsize and len(deleted) + len(children) > MAX_PATHS_WITHOUT_END:
+                last_zxid = _find_newest_czxid(_find_snapshot_path(snapshot, snapshot_folder))
             if block.last_zxid >= last_zxid:
                 break
     return children
+
+
+def _find_newest_czxid(snapshot_path: str) -> int:
+    with open(snapshot_path, "rb") as raw_file, data_files.open_decompressed(raw_file, snapshot_path) as file:
+        scanner = znode_tree.SnapshotScanner(file, snapshot_path)
+        return max((int(CZXID_STRUCT.unpack_from(data, data_end)[0]) for _, _, data, data_end in scanner), default=0)
 
 
 def _plan_removals(snapshot_path: str, snapshot_zxid: int, children: set[bytes]) -> Iterator[snapshot_editor.Edit]:
