@@ -166,10 +166,11 @@ def patch_moto_ec2(ec2: Ec2) -> Iterator[None]:
         return ActionResult({"Return": True})
 
     def console(response: Any) -> ActionResult:
-        """Return the last 64 kB, as EC2 does."""
+        """Return the last 64 kB, as EC2 does, or nothing for an instance that has not begun to boot."""
         instance = response._get_param("InstanceId")
         machine = ec2.machine_of(instance)
-        output = (machine.root / "console.log").read_bytes()[-65536:] if machine else b""
+        log = machine.root / "console.log" if machine else None
+        output = log.read_bytes()[-65536:] if log and log.exists() else b""
         return ActionResult({"InstanceId": instance, "Output": base64.b64encode(output).decode()})
 
     response_copy, modify = EC2Response.copy_image, EC2Response.modify_image_attribute
