@@ -79,7 +79,10 @@ class ServerApi(Protocol):
         """Send a health probe through that server, which changes no znode. Return None if the server does not claim to serve."""
 
     def set_quorum_tcp_timeouts(self) -> None:
-        """Let the kernel close the server's connections to other members if their hosts become unresponsive."""
+        """Let the kernel close the server's connections to other members if their hosts become unresponsive.
+
+        Idle election connections get keep-alive probes.
+        """
 
     def read_configuration_and_identity(self, address: str) -> ConfigurationAndIdentity:
         """Read the configuration and the identity znode through that server."""

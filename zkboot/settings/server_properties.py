@@ -211,6 +211,7 @@ DEFAULT_PROPERTY_VALUES: Mapping[str, str] = {
     "admin.enableServer": "false",
     "connectToLearnerMasterLimit": "10",
     "leader.maxTimeToWaitForEpoch": "2000",
+    "tcpKeepAlive": "true",
 }
 # A server that looks for a leader doubles its wait between two votes, up to the longest wait. With `timing.silence_limit`, one
 # follower can begin 8 s before another one. Its wait would have grown so much by then that the election takes 10 s more.
@@ -279,6 +280,7 @@ DOCUMENTATION_NOTES: Mapping[str, str] = {
     "admin.enableServer": "default: false, because /commands/system_properties shows all users of the machine the super digest",
     "connectToLearnerMasterLimit": "default: 10 ticks, because initLimit grows with the data; only from `[zookeeper.extra]`",
     "leader.maxTimeToWaitForEpoch": "default: 2000 ms, because initLimit grows with the data",
+    "tcpKeepAlive": "default: true, because a security group forgets an idle connection to the election port",
     MAX_NOTIFICATION_INTERVAL_PROPERTY: (
         f"default: 500 ms with `timing.silence_limit`, unless you set {MIN_NOTIFICATION_INTERVAL_PROPERTY}"
     ),

@@ -1,6 +1,7 @@
-"""`timing.silence_limit`: its default, its line in zoo.cfg, and the options on real sockets. This process plays the server."""
+"""`timing.silence_limit` and keep-alive probes: zoo.cfg, and the options on real sockets. This process plays the server."""
 
 import os
+import re
 import socket
 from collections.abc import Iterator
 from contextlib import ExitStack
@@ -106,6 +107,50 @@ def test_a_kernel_without_the_system_call_is_named(ends: Ends, monkeypatch: pyte
     monkeypatch.undo()
     tcp_timeouts.apply_to_quorum_connections(ends.settings)
     assert tcp_timeouts.read_last_failure(ends.settings) == ""
+
+
+@pytest.mark.parametrize(
+    ("given", "line"),
+    [
+        ({}, "true"),
+        ({"zookeeper.extra.tcpKeepAlive": "true"}, "true"),
+        ({"zookeeper.extra.tcpKeepAlive": "false"}, "false"),
+        ({"zookeeper.jvm_flags": '["-Dzookeeper.tcpKeepAlive=true"]'}, None),
+    ],
+)
+def test_the_server_sends_keep_alive_probes_unless_the_operator_decides(given: dict[str, str], line: str | None) -> None:
+    assert lines(loaded(**given)).get("tcpKeepAlive") == line
+
+
+def as_election_connection(ends: Ends, idle_seconds: int | None) -> Settings:
+    """Return settings without a silence limit, whose election port is that of `ends`. Both ends probe after `idle_seconds`."""
+    for end in (ends.of_follower, ends.of_leader) if idle_seconds else ():
+        end.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, idle_seconds or 0)
+        end.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+    return loaded(
+        node__service="process",
+        node__run_dir=ends.settings.node.run_dir,
+        zookeeper__election_port=ends.settings.zookeeper.quorum_port,
+        timing__silence_limit=0,
+    )
+
+
+@pytest.mark.parametrize("idle_seconds", [None, 7200, 350])
+def test_an_election_connection_whose_probe_would_be_late_gets_probes(ends: Ends, idle_seconds: int | None) -> None:
+    tcp_timeouts.apply_to_quorum_connections(as_election_connection(ends, idle_seconds))
+    assert [options(end) for end in ends[1:]] == [(1, 0), (1, 0), OFF]
+    assert {end.getsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE) for end in (ends.of_follower, ends.of_leader)} == {1}
+
+
+def test_a_kernel_without_the_system_call_needs_the_images_keep_alive_time(ends: Ends, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(tcp_timeouts, "PIDFD_GETFD_SYSCALL", 100_000)
+    with pytest.raises(UnknownFact) as refusal:
+        tcp_timeouts.apply_to_quorum_connections(as_election_connection(ends, 7200))
+    (line,) = re.findall(r"net\.ipv4\.tcp_keepalive_time = \d+", str(refusal.value))
+    assert line in (Path(__file__).parents[3] / "packer/files/sysctl.conf").read_text().splitlines()
+    settings = as_election_connection(ends, int(line.split()[-1]))
+    tcp_timeouts.apply_to_quorum_connections(settings)
+    assert tcp_timeouts.read_last_failure(settings) == ""
 
 
 def test_the_unit_may_borrow_sockets() -> None:

@@ -1,5 +1,6 @@
-"""Lets the kernel end the connection between a leader and a follower if the other host is unresponsive (`timing.silence_limit`).
+"""Sets TCP's timers on the connections between servers: a dead host is noticed early, and no idle connection is forgotten.
 
+The kernel ends the connection between a leader and a follower if the other host is unresponsive (`timing.silence_limit`).
 ZooKeeper notices a dead host only after tickTime × syncLimit. That timeout cannot be short: a leader also drops each follower
 that needs longer to log a write, so overload would cause elections. The kernel can tell the two cases apart. A host whose server
 is slow or stalled still acknowledges packets, and a dead host does not.
@@ -9,6 +10,11 @@ ZooKeeper has no setting for TCP's timeouts. So zkboot duplicates the server's s
 
 The leader's end needs the options too. A leader that is cut off must stop serving before its successor can end a session.
 
+A connection to the election port is idle between two elections, and ZooKeeper opens no other one while it exists. A security
+group forgets an idle connection after as little as 350 s, and then drops the votes. Keep-alive probes from either end prevent
+that. In the image, the server sends them from the start (`tcpKeepAlive` and sysctl.conf). On another machine, the kernel may wait
+for two hours before the first probe. So each election connection whose probe would come too late gets its probes here.
+
 The quick check of each minute calls this module, so it imports slow modules only if there is a new connection.
 """
 
@@ -16,6 +22,7 @@ import os
 import socket
 from collections.abc import Iterator
 from contextlib import suppress
+from typing import NamedTuple
 
 from zkboot import files
 from zkboot.errors import UnknownFact
@@ -25,13 +32,27 @@ from zkboot.zookeeper.protocol import four_letter_words
 
 PIDFD_GETFD_SYSCALL = 438  # the number of the system call, on x86 and on Arm
 TCP_STATE_ESTABLISHED = "01"  # in the column `st` of /proc/net/tcp
-TCP_TIMER_KEEP_ALIVE = "02"  # in the column `tr` of /proc/net/tcp, which shows the running timer
+TCP_TIMER_NONE, TCP_TIMER_KEEP_ALIVE = "00", "02"  # in the column `tr` of /proc/net/tcp, which shows the running timer
 FAILURE_FILE = "silence-failure"  # a file in node.run_dir
 KEEP_ALIVE_INTERVAL_SECONDS = 1  # the shortest time between two keep-alive probes that Linux offers
+MAX_IDLE_SECONDS = 120  # before an election connection sends a probe; also net.ipv4.tcp_keepalive_time in the image
+
+
+class _Connection(NamedTuple):
+    """An established connection of this machine, as /proc/net/tcp shows it."""
+
+    socket_name: str  # as in /proc/PID/fd
+    ports: tuple[int, int]
+    timer: str  # while the connection waits for an acknowledgement, the timer of that wait hides the keep-alive timer
+    timer_seconds: float  # until the timer ends
+
+    @property
+    def may_idle_out(self) -> bool:
+        return self.timer == TCP_TIMER_NONE or (self.timer == TCP_TIMER_KEEP_ALIVE and self.timer_seconds > MAX_IDLE_SECONDS)
 
 
 def apply_to_quorum_connections(settings: Settings) -> None:
-    """Set the timeouts on the server's new connections to or from the quorum port.
+    """Set the options on the server's new connections to or from the quorum port and the election port.
 
     A failure is recorded for `read_last_failure`, and raises UnknownFact.
     """
@@ -39,9 +60,14 @@ def apply_to_quorum_connections(settings: Settings) -> None:
     try:
         _apply_to_new_connections(settings)
     except OSError as error:
+        alternative = (
+            "set timing.silence_limit = 0"
+            if settings.timing.silence_limit
+            else f"set the sysctl net.ipv4.tcp_keepalive_time = {MAX_IDLE_SECONDS}, and restart the server with tcpKeepAlive=true"
+        )
         problem = UnknownFact(
             f"zkboot cannot set the options of the server's connections: {error.strerror}",
-            "it needs Linux 5.6, CAP_SYS_PTRACE and pidfd_getfd; or set timing.silence_limit = 0",
+            f"it needs Linux 5.6, CAP_SYS_PTRACE and pidfd_getfd; or {alternative}",
         )
         with suppress(OSError):
             files.write_atomically(failure_file, str(problem))
@@ -56,39 +82,35 @@ def read_last_failure(settings: Settings) -> str:
 
 
 def _apply_to_new_connections(settings: Settings) -> None:
-    limit = settings.timing.silence_limit
-    if not limit:
-        return
-    new_sockets = _find_sockets_without_keep_alive(settings.zookeeper.quorum_port)
-    if not new_sockets:
+    limit, zookeeper = settings.timing.silence_limit, settings.zookeeper
+    quorum_sockets, election_sockets = set(), set()
+    for listed in _list_connections():
+        if limit and zookeeper.quorum_port in listed.ports and listed.timer != TCP_TIMER_KEEP_ALIVE:
+            quorum_sockets.add(listed.socket_name)
+        elif zookeeper.election_port in listed.ports and listed.may_idle_out:
+            election_sockets.add(listed.socket_name)
+    if not quorum_sockets and not election_sockets:
         return
     from zkboot.zookeeper.process import server_service
 
     if (pid := server_service.from_settings(settings).pid()) is None:
         return
     with suppress(ProcessLookupError, FileNotFoundError):  # the server has just ended
-        for connection in _duplicate_process_sockets(pid, new_sockets):
+        for connection in _duplicate_process_sockets(pid, election_sockets):
+            _send_keep_alive_probes(connection)
+        for connection in _duplicate_process_sockets(pid, quorum_sockets):
             if _may_apply_timeout(connection, settings):
                 _set_tcp_timeout(connection, limit)
 
 
-def _find_sockets_without_keep_alive(port: int) -> set[str]:
-    """Return this machine's connections to or from the port that may lack the options, named as in /proc/PID/fd.
-
-    While a connection waits for an acknowledgement, it shows another timer. It then gets the same options again.
-    """
-    socket_names = set()
-    port_suffix = f":{port:04X}"
+def _list_connections() -> Iterator[_Connection]:
     for table in ("tcp", "tcp6"):
         for line in (files.read_text(f"/proc/net/{table}") or "").splitlines()[1:]:
             _, local, remote, state, _, timer, _, _, _, inode, *_ = line.split()
-            if (
-                state == TCP_STATE_ESTABLISHED
-                and port_suffix in (local[-5:], remote[-5:])
-                and not timer.startswith(TCP_TIMER_KEEP_ALIVE)
-            ):
-                socket_names.add(f"socket:[{inode}]")
-    return socket_names
+            if state == TCP_STATE_ESTABLISHED:
+                kind, _, ticks = timer.partition(":")
+                ports = (int(local[-4:], 16), int(remote[-4:], 16))
+                yield _Connection(f"socket:[{inode}]", ports, kind, int(ticks, 16) / os.sysconf("SC_CLK_TCK"))
 
 
 def _duplicate_process_sockets(pid: int, socket_names: set[str]) -> Iterator[socket.socket]:
@@ -140,11 +162,13 @@ def _may_apply_timeout(connection: socket.socket, settings: Settings) -> bool:
 
 
 def _set_tcp_timeout(connection: socket.socket, seconds: float) -> None:
-    """Make the kernel end the connection if its data or keep-alive probes get no acknowledgement for `seconds`.
-
-    The keep-alive options make an idle connection send such probes.
-    """
+    """Make the kernel end the connection if its data or keep-alive probes get no acknowledgement for `seconds`."""
     connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, round(seconds * 1000))
+    _send_keep_alive_probes(connection)
+
+
+def _send_keep_alive_probes(connection: socket.socket) -> None:
+    """Make the connection send probes while it is idle. The kernel ends a connection whose probes get no answer."""
     connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, KEEP_ALIVE_INTERVAL_SECONDS)
     connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, KEEP_ALIVE_INTERVAL_SECONDS)
     connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
