@@ -338,6 +338,9 @@ class NodeDisk:
         if not files.has_digest:
             raise UnknownFact("zoo.cfg has no super digest yet")
 
+    def require_settings_keep_znodes(self) -> None:
+        """The simulated trees have no znodes with a time to live."""
+
     def record_promise(self) -> None:
         self._point("promise")
         self._files.promised, self._files.promised_empty = True, not self._files.loadable
