@@ -134,9 +134,9 @@ lives: venv ## Play 10,000 generated lives of a cluster, and judge each answer a
 	@$(RUN) tests.tools.lives $(call option,--count,COUNT) $(call option,--seed,SEED) $(call option,--jobs,JOBS)
 
 .PHONY: mutants
-mutants: venv ## Break the code that protects data, and list what no quick test notices (10 minutes; continues after a stop); SEED=2 COUNT=500 ONLY=restore,upkeep/prune; GUARDS=1 takes out each safety check
+mutants: venv ## Break the code that protects data, and list what no quick test notices (10 minutes; continues after a stop); SEED=2 COUNT=500 ONLY=restore,upkeep/prune; GUARDS=1 takes out each safety check; ADVICE=1 breaks what alarms and advises
 	@UV_CACHE_DIR=$${XDG_CACHE_HOME:-$$HOME/.cache}/zkboot/uv $(VENV)/bin/uv run --quiet --no-project --python $(VENV)/bin/python \
-	    --with mutmut==3.10.0 python -m tests.tools.mutants $(if $(call on,GUARDS),--guards) \
+	    --with mutmut==3.10.0 python -m tests.tools.mutants $(if $(call on,GUARDS),--guards) $(if $(call on,ADVICE),--advice) \
 	    $(call option,--seed,SEED) $(call option,--count,COUNT) $(call option,--only,ONLY)
 
 .PHONY: listed-guards

@@ -1,1 +1,1 @@
-"""Mutation testing of the code that protects data: `make mutants`."""
+"""Mutation testing of the code that protects data, and of the code that alarms and advises: `make mutants`."""

@@ -1,4 +1,6 @@
-"""Break the code that protects data on purpose, and list each change that no test notices: `make mutants`.
+"""Break code on purpose, and list each change that no test notices: `make mutants`.
+
+It breaks the code that protects data, or with --advice the code that alarms and advises.
 
 mutmut makes the changes. Its own runner is not used: it skips properties, runs every test that calls a mutant's function, which
 is most of the simulation, and takes a timeout on the clock for a kill. cosmic-ray's runs all tests anew for each mutant.
@@ -17,7 +19,7 @@ from tempfile import TemporaryDirectory
 import pytest
 
 from tests.lab.cache import CACHE_DIR
-from tests.tools.mutants.drawing import draw, files_in_scope, without_each_guard
+from tests.tools.mutants.drawing import draw, files_in_scope, files_that_advise, without_each_guard
 from tests.tools.mutants.judging import KILLED, Judge, Verdict
 from tests.tools.mutants.tracing import ROOT, Trace, Tracer
 from tests.tools.report.code import digest
@@ -26,6 +28,13 @@ from tests.tools.report.played import Results
 # The quick tests of these suites judge. They start no ZooKeeper, so a mutant that only a test on real servers notices lives here.
 # Each has the kind of concurrency that coverage.py follows in it. With both at once, Python 3.11 can spin forever.
 JUDGES = {"unit": "thread", "sim": "greenlet", "servers/tls": "thread", "servers/remote": "thread", "servers/migrate": "thread"}
+# The quick tests that reach the code that alarms and advises. Some of them start ZooKeeper.
+ADVICE_JUDGES = {
+    "unit/backup unit/cli unit/migrate unit/monitoring unit/remote unit/stream unit/tls": "thread",
+    "sim/test_adopt.py sim/test_closed_ports.py sim/test_offered_steps.py sim/test_status_truth.py": "greenlet",
+    "servers/remote servers/migrate servers/test_adoption_checks_on_servers.py servers/test_log_search.py": "thread",
+    "servers/test_logs_ship.py servers/test_prometheus.py servers/test_quick_check_on_servers.py": "thread",
+}
 # These play thousands of schedules. They would take most of the time of the tracing, and are too dear to judge a mutant.
 LEFT_OUT = (
     "tests/sim/test_simulated_against_real.py",
@@ -37,9 +46,9 @@ LEFT_OUT = (
 )
 
 
-def run_pytest(plugin: object, judges: Iterable[str] = JUDGES) -> None:
+def run_pytest(plugin: object, judges: Iterable[str]) -> None:
     """Run pytest in a fork, so that the next run inherits no threads and no cached results."""
-    paths = [str(ROOT / "tests" / judge) for judge in judges]
+    paths = [str(ROOT / "tests" / judge) for judge in " ".join(judges).split()]
     options = ["-qq", "--tb=no", "--disable-warnings", "-p", "no:cacheprovider", "--timeout=90", "-m", "not slow and not long"]
     with TemporaryDirectory(prefix="mutants-") as folder:
         arguments = [*options, f"--basetemp={folder}/tests", *(f"--ignore={ROOT / file}" for file in LEFT_OUT), *paths]
@@ -61,9 +70,11 @@ def main() -> int:
     parser.add_argument("--only", default="", metavar="PATHS", help="beginnings of paths, with commas: restore,zookeeper/disk")
     parser.add_argument("--seconds", type=float, default=4, help="the CPU time of the tests for one mutant (default: 4)")
     parser.add_argument("--guards", action="store_true", help="take out each guard once, instead of drawing mutants")
+    parser.add_argument("--advice", action="store_true", help="break the code that alarms and advises")
     options = parser.parse_args()
+    judges = ADVICE_JUDGES if options.advice else JUDGES
     beginnings = [f"zkboot/{path.strip()}" for path in options.only.split(",")]
-    in_scope = files_in_scope(options.guards)
+    in_scope = files_that_advise() if options.advice else files_in_scope(options.guards)
     for beginning in beginnings:
         if not any(file.startswith(beginning) for file in in_scope):
             parser.error(f"no mutated file begins with {beginning}; tests/tools/mutants/drawing.py lists those that are left out")
@@ -76,9 +87,9 @@ def main() -> int:
     traces = Results(folder / "traces.jsonl", lambda fields: Trace(**fields))
     verdicts = Results(folder / "verdicts.jsonl", lambda fields: Verdict(**fields))
     print("Tracing the lines that each new test executes.", flush=True)
-    for suite, concurrency in JUDGES.items():
+    for suite, concurrency in judges.items():
         run_pytest(Tracer(traces, concurrency), [suite])
-    run_pytest(Judge(mutants, list(traces.kept().values()), verdicts, options.seconds))
+    run_pytest(Judge(mutants, list(traces.kept().values()), verdicts, options.seconds), judges)
 
     outcomes = {name: verdict.outcome for name, verdict in verdicts.kept().items()}
     living = sorted(

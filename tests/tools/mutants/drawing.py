@@ -1,4 +1,4 @@
-"""List the mutants of the code that protects data with mutmut's operators, and draw some of them by a seed."""
+"""List the mutants of the code in scope with mutmut's operators, and draw some of them by a seed."""
 
 import hashlib
 import re
@@ -44,6 +44,21 @@ OUT_OF_SCOPE = (
     "zkboot/zookeeper/data/node_state_file.py",
     "zkboot/zookeeper/config/tls_files.py",
     "zkboot/zookeeper/config/zoo_cfg.py",
+)
+# What alarms and advises: the metrics and their sources, the commands with --cluster, and the checks of an adoption or an import.
+ADVICE = (
+    "zkboot/monitoring/",
+    "zkboot/backup/age_file.py",
+    "zkboot/stream/upload_progress.py",
+    "zkboot/tls/auth_problems.py",
+    "zkboot/remote/",
+    "zkboot/migrate/adoption_checks.py",
+    "zkboot/migrate/former_",
+    "zkboot/migrate/gap_detection.py",
+    "zkboot/migrate/required_settings.py",
+    "zkboot/migrate/server_lines.py",
+    "zkboot/migrate/start_checks.py",
+    "zkboot/migrate/unusable_acls.py",
 )
 # mutmut's other operators change the wording of a text, or put None where mypy refuses it.
 KINDS = ("operator", "operator.unary", "keyword", "name", "number", "if_expression", "assignment.augmented")
@@ -136,6 +151,11 @@ def files_in_scope(guards: bool) -> list[str]:
     packages = (*PACKAGES, *GUARDED_PACKAGES) if guards else PACKAGES
     files = (str(path.relative_to(ROOT)) for package in packages for path in sorted((ROOT / package).rglob("*.py")))
     return [file for file in files if guards or file not in OUT_OF_SCOPE]
+
+
+def files_that_advise() -> list[str]:
+    files = (str(path.relative_to(ROOT)) for path in sorted((ROOT / "zkboot").rglob("*.py")))
+    return [file for file in files if file.startswith(ADVICE)]
 
 
 def without_each_guard(files: Iterable[str]) -> list[Mutant]:

@@ -16,7 +16,7 @@ ROOT = Path(__file__).parents[3]
 PACKAGES = tuple(
     f"zkboot/{name}" for name in ("actions", "backup", "loop", "operator", "restore", "stream", "tls", "upkeep", "zookeeper")
 )
-# Of these packages, only the guards are mutated.
+# Of these packages, only the guards protect data.
 GUARDED_PACKAGES = tuple(f"zkboot/{name}" for name in ("aws", "cli", "migrate", "record", "remote"))
 
 
@@ -44,7 +44,7 @@ class Tracer:
     def __init__(self, traces: Results[Trace], concurrency: str) -> None:
         self.traces = traces
         self.passed = True
-        included = [f"{ROOT}/{package}/*" for package in (*PACKAGES, *GUARDED_PACKAGES)]
+        included = [f"{ROOT}/{package}/*" for package in (*PACKAGES, *GUARDED_PACKAGES, "zkboot/monitoring")]
         self.coverage = Coverage(data_file=None, config_file=False, include=included, concurrency=concurrency)
         self.coverage.set_option("run:disable_warnings", ["no-data-collected"])
 
