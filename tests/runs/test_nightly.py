@@ -12,8 +12,10 @@ from xml.etree import ElementTree
 import pytest
 
 from tests.lab.programs import ROOT
-from tests.tools.nightly.__main__ import RUNS
+from tests.tools.nightly.__main__ import RUNS, main
+from tests.tools.nightly.checkout import Checkout
 from tests.tools.nightly.results import Result, list_due, open_results
+from tests.tools.nightly.runner import NotCollected, Runner
 
 STORIES = """
 import os, signal, pytest
@@ -72,6 +74,7 @@ class Night:
     def start(self, *arguments: str) -> "subprocess.Popen[str]":
         (self.folder / "ran").write_text("")
         environment = os.environ | {"PYTHONPATH": str(ROOT), "ONLY": "-of-make", "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+        environment["PYTEST_ADDOPTS"] = "-v"
         command = [sys.executable, "-c", PROGRAM, *arguments]
         return subprocess.Popen(command, cwd=self.folder, env=environment, stdout=subprocess.PIPE, text=True)
 
@@ -110,11 +113,81 @@ def test_a_night_goes_on_after_a_stop_and_repeats_only_what_is_due(tmp_path):
     assert len(list(ElementTree.parse(tmp_path / "junit.xml").iter("skipped"))) == 3
 
 
+# Like the real runs, this one skips the cases that it has stored. It fails while the file `broken` exists.
+TWO_CASES = """
+import os
+from tests.tools.report.played import kept_in
+for case in ("one", "two"):
+    if not kept_in(case).exists():
+        assert case == "one" or not os.path.exists("../broken")
+        print(case, file=open("../ran", "a"), flush=True)
+        kept_in(case).parent.mkdir(parents=True, exist_ok=True)
+        kept_in(case).touch()
+"""
+
+
+@pytest.mark.slow
+def test_a_run_skips_only_the_cases_that_it_has_played_on_this_checkout(tmp_path, monkeypatch):
+    night = Night(tmp_path)
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    monkeypatch.setenv("PYTHONPATH", str(ROOT))
+    monkeypatch.setattr(Runner, "list_tests", lambda _: [])
+    monkeypatch.setattr("tests.lab.interrupts.catch", lambda: None)
+    runner = Runner(night.checkout, tmp_path / "results", {"tool": shlex.join([sys.executable, "-c", TWO_CASES])})
+
+    def play(*arguments: str) -> tuple[int, list[str]]:
+        (tmp_path / "ran").write_text("")
+        return main(runner, [f"--junit={tmp_path}/junit.xml", *arguments]), (tmp_path / "ran").read_text().split()
+
+    (tmp_path / "broken").touch()
+    assert play() == (1, ["one"])
+    (tmp_path / "broken").unlink()
+    assert play() == (0, ["two"])
+    assert play("--again") == (0, ["one", "two"])
+    night.commit("SHA256SUMS")
+    assert play() == (0, ["one", "two"])
+
+
+def test_a_result_counts_for_the_pages_that_its_test_names_and_for_its_zookeeper(tmp_path, monkeypatch):
+    night = Night(tmp_path)
+    for name, source in {
+        "tests/stories/test_typed.py": "from tests.stories import operator",
+        "tests/stories/operator.py": 'PAGE = "docs/typed.md"',
+        "tests/stories/test_other.py": '"""See docs/typed.md."""',
+        "tests/tools/some_run/play.py": "from tests.stories.operator import PAGE",
+        "docs/typed.md": "",
+    }.items():
+        (night.checkout / name).parent.mkdir(parents=True, exist_ok=True)
+        (night.checkout / name).write_text(source)
+    typed, other, run = names = "tests/stories/test_typed.py::test", "tests/stories/test_other.py::test", "some-run"
+    jar = tmp_path / "lib/zookeeper.jar"
+    jar.parent.mkdir()
+    monkeypatch.setenv("ZOOKEEPER_HOME", str(tmp_path))
+
+    def repeated_after_a_change_of(file: Path) -> list[str]:
+        before = Checkout(night.checkout)
+        file.write_text("changed")
+        after = Checkout(night.checkout)
+        return [name for name in names if before.code_of(name) != after.code_of(name)]
+
+    assert repeated_after_a_change_of(night.checkout / "README.md") == []
+    assert repeated_after_a_change_of(night.checkout / "docs/typed.md") == [typed, run]
+    assert repeated_after_a_change_of(jar) == [typed, other, run]
+
+
+def test_an_empty_list_of_tests_is_an_error(tmp_path, monkeypatch):
+    night = Night(tmp_path)
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
+    (night.checkout / "pytest.ini").write_text("[pytest]\nmarkers = long\naddopts = --import-mode=importlib -v\n")
+    with pytest.raises(NotCollected, match="test_first"):
+        Runner(night.checkout, tmp_path, {}).list_tests()
+
+
 def test_what_never_ran_comes_first_and_the_newest_pass_last(tmp_path):
     results = open_results(tmp_path)
     for name, problem, code in [("newer", "", "a"), ("older", "", "a"), ("bad", "x", "b"), ("newer", "", "b"), ("done", "", "c")]:
         results.keep(Result(name, problem, 1.0, code, code))
-    due = list_due(["done", "newer", "older", "bad", "new"], results.kept(), "c")
+    due = list_due(dict.fromkeys(["done", "newer", "older", "bad", "new"], "c"), results.kept())
     assert due == [["new"], ["bad"], ["older"], ["newer"]]
 
 

@@ -25,13 +25,13 @@ from typing import Any, NamedTuple
 from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeRemainingColumn
 
-from tests.lab.cache import CACHE_DIR
 from tests.lab.sim import schedule
 from tests.lab.sim.speed_patches import with_speed_patches
 from tests.tools.report.code import statements
+from tests.tools.report.played import RESULTS_DIR
 
 ROOT = Path(__file__).parents[2]
-STATE = CACHE_DIR / "soak.json"
+STATE = RESULTS_DIR / "soak.json"
 REPLAYED = "`.venv/bin/python -m tests.lab.sim --seed {seed} --shrink` tells it"
 CHUNK = 50
 SAVE_SECONDS = 5.0

@@ -1,7 +1,7 @@
 """Run the `long` tests, and the runs that a release needs.
 
 Each result is stored at once, with its commit. After a stop, the same command goes on with what is left. What has failed runs
-again, and everything runs again after a change of the code, the oldest results first.
+again, and everything runs again after a change of the code or of ZooKeeper, the oldest results first.
 
 Exit codes: 0 if everything has passed on this code, 1 if something has failed, 2 for a wrong option, 3 if something is left.
 """
@@ -16,7 +16,8 @@ from typing import NamedTuple
 from rich.console import Console
 
 from tests.lab.cache import CACHE_DIR
-from tests.tools.nightly.results import FAILED, LEFT, PASSED, list_due, open_results, read_checkout, state_of
+from tests.tools.nightly.checkout import Checkout
+from tests.tools.nightly.results import FAILED, LEFT, PASSED, list_due, open_results, state_of
 from tests.tools.nightly.runner import NotCollected, Runner
 from tests.tools.nightly.summary import make_table, write_junit
 from tests.tools.report import played
@@ -57,7 +58,8 @@ def build_parser() -> argparse.ArgumentParser:
 
 
 def run_due(console: Console, runner: Runner, names: Sequence[str], jobs: int) -> None:
-    for batch in list_due(names, open_results(runner.folder).kept(), read_checkout(runner.root).code):
+    checkout = Checkout(runner.root)
+    for batch in list_due({name: checkout.code_of(name) for name in names}, open_results(runner.folder).kept()):
         if tests := [name for name in batch if name not in runner.runs]:
             runner.run_tests(tests, jobs)
         for name in (name for name in batch if name in runner.runs):
@@ -67,12 +69,13 @@ def run_due(console: Console, runner: Runner, names: Sequence[str], jobs: int) -
 
 def report(console: Console, runner: Runner, names: Sequence[str], junit: Path) -> int:
     """Print the table, write the JUnit file, and return the exit code."""
-    known, checkout = open_results(runner.folder).kept(), read_checkout(runner.root)
-    write_junit(junit, names, known, checkout.code)
-    console.print(make_table(names, known, checkout.code))
-    for name in (name for name in names if state_of(known.get(name), checkout.code) == FAILED):
+    known, checkout = open_results(runner.folder).kept(), Checkout(runner.root)
+    codes = {name: checkout.code_of(name) for name in names}
+    write_junit(junit, codes, known)
+    console.print(make_table(codes, known))
+    for name in (name for name in names if state_of(known.get(name), codes[name]) == FAILED):
         console.print(f"failed on {known[name].commit}: {name}", soft_wrap=True)
-    states = Counter(state_of(known.get(name), checkout.code) for name in names)
+    states = Counter(state_of(known.get(name), codes[name]) for name in names)
     counts = f"{states[PASSED]} passed, {states[FAILED]} failed, {states[LEFT]} left"
     console.print(f"{checkout.commit}: {counts}; the details are in {junit}", soft_wrap=True)
     return EXIT_FAILED if states[FAILED] else EXIT_LEFT if states[LEFT] else 0
@@ -85,7 +88,7 @@ def main(runner: Runner, arguments: Sequence[str] | None = None) -> int:
     try:
         cases = played.chosen(parser, map(Case, [*runner.list_tests(), *runner.runs]), given.only)
     except NotCollected as error:
-        parser.exit(EXIT_FAILED, f"{error}pytest cannot collect the tests, so nothing was run.\n")
+        parser.exit(EXIT_FAILED, f"{error}pytest cannot list the `long` tests, so nothing was run.\n")
     except KeyboardInterrupt:
         return EXIT_LEFT
     names = [case.name for case in cases]
@@ -94,6 +97,8 @@ def main(runner: Runner, arguments: Sequence[str] | None = None) -> int:
             try:
                 fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
                 if given.again:
+                    for name in runner.runs.keys() & names:
+                        runner.forget_cases_of(name)
                     open_results(runner.folder).forget(cases)
                 run_due(console, runner, names, given.jobs)
             except BlockingIOError:

@@ -5,7 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.tools.nightly.results import Result, open_results, read_checkout
+from tests.tools.nightly.checkout import Checkout
+from tests.tools.nightly.results import Result, open_results
 
 DUE_TESTS = "due-tests.txt"
 
@@ -27,7 +28,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 class Recorder:
     def __init__(self, folder: Path, root: Path) -> None:
-        self.results, self.checkout = open_results(folder), read_checkout(root)
+        self.results, self.checkout = open_results(folder), Checkout(root)
         self.seconds: Counter[str] = Counter()
         self.problems: dict[str, str] = {}
 
@@ -38,4 +39,5 @@ class Recorder:
         if report.failed:
             self.problems.setdefault(name, report.longreprtext)
         if report.when not in ("setup", "call"):
-            self.results.keep(Result(name, self.problems.get(name, ""), self.seconds[name], *self.checkout))
+            problem = self.problems.get(name, "")
+            self.results.keep(Result(name, problem, self.seconds[name], self.checkout.commit, self.checkout.code_of(name)))

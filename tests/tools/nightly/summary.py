@@ -2,7 +2,7 @@
 
 import re
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 from xml.etree import ElementTree
 
@@ -14,7 +14,7 @@ NOT_IN_XML = re.compile("[^\t\n\r\x20-\ud7ff\ue000-\ufffd]")  # such as the esca
 MAX_COMMITS = 3
 
 
-def group_by_row(names: Sequence[str]) -> dict[str, list[str]]:
+def group_by_row(names: Iterable[str]) -> dict[str, list[str]]:
     """The tests of one suite share a row, and each run has its own."""
     rows: dict[str, list[str]] = {}
     for name in names:
@@ -22,13 +22,13 @@ def group_by_row(names: Sequence[str]) -> dict[str, list[str]]:
     return rows
 
 
-def make_table(names: Sequence[str], known: Mapping[str, Result], code: str) -> Table:
+def make_table(codes: Mapping[str, str], known: Mapping[str, Result]) -> Table:
     table = Table("what", box=None, pad_edge=False)
     for heading in (PASSED, FAILED, LEFT, "minutes"):
         table.add_column(heading, justify="right")
     table.add_column("last ran on")
-    for row, members in group_by_row(names).items():
-        states = Counter(state_of(known.get(name), code) for name in members)
+    for row, members in group_by_row(codes).items():
+        states = Counter(state_of(known.get(name), codes[name]) for name in members)
         results = [known[name] for name in members if name in known]
         commits = Counter(known[name].commit if name in known else "never" for name in members)
         minutes = f"{sum(result.seconds for result in results) / 60:.0f}" if results else ""
@@ -43,14 +43,14 @@ def _describe_commits(commits: Counter[str]) -> str:
     return ", ".join(named) + " and others" * (len(commits) > MAX_COMMITS)
 
 
-def write_junit(file: Path, names: Sequence[str], known: Mapping[str, Result], code: str) -> None:
+def write_junit(file: Path, codes: Mapping[str, str], known: Mapping[str, Result]) -> None:
     """What is left counts as skipped."""
     root = ElementTree.Element("testsuites", name="nightly")
-    for row, members in group_by_row(names).items():
-        states = Counter(state_of(known.get(name), code) for name in members)
+    for row, members in group_by_row(codes).items():
+        states = Counter(state_of(known.get(name), codes[name]) for name in members)
         counts = {"tests": len(members), "failures": states[FAILED], "errors": 0, "skipped": states[LEFT]}
         suite = ElementTree.SubElement(root, "testsuite", {"name": row} | {key: str(count) for key, count in counts.items()})
-        suite.extend(_make_case(name, known.get(name), code) for name in members)
+        suite.extend(_make_case(name, known.get(name), codes[name]) for name in members)
     file.parent.mkdir(parents=True, exist_ok=True)
     ElementTree.ElementTree(root).write(file, encoding="utf-8", xml_declaration=True)
 
@@ -61,7 +61,7 @@ def _make_case(name: str, result: Result | None, code: str) -> ElementTree.Eleme
     if result is None:
         ElementTree.SubElement(case, "skipped", message="has never run")
     elif state_of(result, code) == LEFT:
-        ElementTree.SubElement(case, "skipped", message=f"passed on {result.commit}, but the code has changed since")
+        ElementTree.SubElement(case, "skipped", message=f"passed on {result.commit}, but the checkout has changed since")
     else:
         case.set("time", f"{result.seconds:.1f}")
         if result.bad:

@@ -6,6 +6,7 @@ A stopped run continues with this file, as long as zkboot's code has not changed
 import argparse
 import json
 import logging
+import os
 import sys
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
@@ -18,6 +19,9 @@ from tests.lab import interrupts
 from tests.lab.cache import CACHE_DIR
 from tests.tools.report.code import digest
 
+# `make nightly` names a folder of its own in this variable, because its results count for more than zkboot's code.
+RESULTS_VARIABLE = "ZKBOOT_RESULTS"
+RESULTS_DIR = Path(os.environ.get(RESULTS_VARIABLE) or CACHE_DIR)
 WIDTH = 160  # columns, if there is no terminal
 GOES_ON = """\
 What came of each case is kept in the cache: a run that was stopped goes on where it was. Played again
@@ -58,8 +62,8 @@ C = TypeVar("C", bound=Case)
 
 
 def kept_in(name: str) -> Path:
-    """Return the file in the cache for the results of these runs."""
-    return CACHE_DIR / f"{name}.jsonl"
+    """Return the file for the results of these runs."""
+    return RESULTS_DIR / f"{name}.jsonl"
 
 
 class Results(Generic[Played]):
