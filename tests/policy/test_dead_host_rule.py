@@ -81,7 +81,7 @@ def observe_case(case: Case, obstacle_has_lasted: bool = True) -> Observation:
         record=record_of("created, seed other", "none", "none", (2, 3, 4), ()),
         group=seen.group._replace(instances=instances),
         reports=seen.reports | {report.instance_id: report for _, report in voters},
-        backup=backup._replace(age=200.0) if isinstance(backup, BackupSummary) and backup.age == 100 else backup,
+        backup=backup._replace(age=200.0, streamed=True) if isinstance(backup, BackupSummary) and backup.age == 100 else backup,
         condition_ages=waited | lasting,
         limits=seen.limits._replace(require_lossless=case.brake == "setting"),
         pause_notice="paused" * (case.brake == "pause"),
@@ -109,8 +109,20 @@ def test_a_new_instance_goes_into_service_early_exactly_if_that_heals() -> None:
         decision = plan_cycle(observe_case(case))
         assert decision.action is (Action.COMPLETE_LAUNCH_HOOK if may_go_on and is_needed else Action.WAIT), (case, decision)
         assert decision.pausable or not may_go_on, case
-        if voters != {"reports", "survives"}:
-            assert decision.heals_by_itself == (may_go_on and "unmarked" not in voters), case
+
+
+def test_a_recovery_is_promised_only_once_auto_scaling_has_taken_every_dead_host() -> None:
+    for case in map(Case._make, product(*DOMAINS)):
+        seen, voters = observe_case(case), {case.second, case.third}
+        assert isinstance(seen.group, Group)
+        taken = {i: host._replace(lifecycle="Terminating:Wait") for i, host in seen.group.instances.items() if host.unhealthy}
+        all_taken = seen._replace(group=seen.group._replace(instances={**seen.group.instances, **taken}))
+        is_possible = recovery_is_possible(case) and case.waited and case.brake != "pause"
+        # Two voters that report and elect no leader have another trouble, which no termination ends.
+        is_proved = is_possible and "unmarked" not in voters and voters != {"reports", "survives"}
+        assert not plan_cycle(seen).heals_by_itself, case
+        if not voters & {"stopped", "unknown"}:
+            assert plan_cycle(all_taken).heals_by_itself == is_proved, case
 
 
 def test_a_dead_host_is_kept_exactly_during_a_pause_and_if_no_recovery_would_follow() -> None:
@@ -171,11 +183,22 @@ def test_the_data_in_the_bucket_must_be_recent_enough_when_the_hook_ends(
     assert (decision.action is Action.COMPLETE_LAUNCH_HOOK) == (second_lifecycle == "InService" and not is_kept)
 
 
-def test_no_disk_is_given_up_while_the_copy_bucket_would_halt_the_recovery() -> None:
+@pytest.mark.parametrize(("lead_seconds", "is_kept"), ((10, True), (1, False)))
+def test_a_copy_bucket_keeps_the_dead_hosts_only_if_it_would_halt_the_recovery(lead_seconds: int, is_kept: bool) -> None:
     seen = observe_case(Case(backup="ahead"))
     assert isinstance(seen.backup, BackupSummary) and seen.backup.age is not None
-    decision = plan_cycle(seen._replace(newer_backup_in_copy=seen.backup._replace(age=seen.backup.age - 10)))
-    assert (decision.action, decision.hosts_to_keep) == (Action.WAIT, ("i-2",))
+    decision = plan_cycle(seen._replace(newer_backup_in_copy=seen.backup._replace(age=seen.backup.age - lead_seconds)))
+    assert (decision.action, decision.hosts_to_keep) == (
+        (Action.WAIT, ("i-2",)) if is_kept else (Action.COMPLETE_LAUNCH_HOOK, ())
+    )
+
+
+@pytest.mark.parametrize("brake", ("", "pause", "setting"))
+def test_a_command_that_waits_overrides_neither_a_pause_nor_require_lossless(brake: str) -> None:
+    seen = observe_case(Case(brake=brake))._replace(record=record_of("created, seed other", "none", "intent", (2, 3, 4), ()))
+    decision = plan_cycle(seen)
+    assert (decision.action, decision.hosts_to_keep) == (Action.STOP_FOR_INTENT, ("i-2",) if brake else ())
+    assert brake or decision.pausable, "or else the cycle does not read the pause"
 
 
 def test_a_member_that_dies_during_its_termination_is_kept_too() -> None:
@@ -207,6 +230,7 @@ def test_a_new_instance_that_is_only_cut_off_from_a_serving_ensemble_stays_out_o
     assert isinstance(seen.backup, BackupSummary) and plan_cycle(seen).action is Action.COMPLETE_LAUNCH_HOOK
     decision = plan_cycle(seen._replace(backup=seen.backup._replace(age=65.0)))
     assert decision.action is Action.WAIT and not decision.heals_by_itself
+    assert plan_cycle(seen._replace(backup=seen.backup._replace(streamed=False))).action is Action.WAIT
 
 
 @pytest.mark.parametrize(

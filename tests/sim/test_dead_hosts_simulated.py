@@ -303,3 +303,27 @@ def test_no_disk_is_given_up_for_a_backup_that_gets_too_old_meanwhile(directed: 
     for node in three:
         sim.repair_host(node)
     assert_lossless(directed)
+
+
+@pytest.mark.parametrize("keeper", ("setting", pytest.param("pause", marks=SLOW)))
+def test_a_command_that_waits_does_not_end_the_keeping(directed: Director, three: list[Node], keeper: str) -> None:
+    sim, survivor = directed.sim, three[-1]
+    sim.require_lossless(keeper == "setting")
+    dead = fail_majority(directed, three)
+    directed.run(15)
+    sim.run_operator_command(survivor, "reseed", live=True)
+    directed.run(5)
+    sim.interrupt(survivor)
+    if keeper == "pause":
+        pause.begin_pause(survivor.world, "c", 3600)
+    directed.run(1.5 * HOOK_SECONDS)
+    assert directed.record().intent and not any(node.gone for node in dead)
+
+
+def test_without_a_stream_a_replacement_that_is_cut_off_stays_out_of_service(directed: Director, three: list[Node]) -> None:
+    sim = directed.sim
+    directed.back_up()
+    sim.arrived = sim.part
+    directed.terminate(three[-1])
+    directed.run(HOOK_SECONDS)
+    assert sim.leader() and sim.living()[-1].machine.lifecycle == "Pending:Wait"

@@ -38,6 +38,8 @@ def release_or_keep_dead_hosts(view: ClusterView, decision: Decision) -> Decisio
         return decision
     if decision.action is Action.WAIT:
         return decide_for_waiting_node(view, decision)
+    if decision.action is Action.STOP_FOR_INTENT:
+        return decide_during_command(view, decision)
     if decision.action is Action.RESTART and waits_for_dead_hosts(view, decision):
         # The restart stays due for as long as S3 refuses this node's report.
         waiting = decide_for_waiting_node(view, decision)
@@ -65,6 +67,15 @@ def decide_for_waiting_node(view: ClusterView, decision: Decision) -> Decision:
     if view.observation.limits.require_lossless:
         return keep_dead_hosts(view, decision, "ensemble.require_lossless is set")
     return keep_dead_hosts_if_lasting(view, decision, obstacle)
+
+
+def decide_during_command(view: ClusterView, decision: Decision) -> Decision:
+    """An operator's command waits for the dead hosts too. It may be canceled, so it overrides neither a pause nor the setting."""
+    if view.observation.pause_notice:
+        return keep_dead_hosts(view, decision, "the cluster is paused")
+    if view.observation.limits.require_lossless:
+        return keep_dead_hosts(view, decision, "ensemble.require_lossless is set")
+    return decision._replace(pausable=bool(list_hosts_at_risk(view)))
 
 
 def with_obstacle(view: ClusterView, decision: Decision, obstacle: str) -> Decision:
@@ -226,9 +237,8 @@ def release_dead_hosts(view: ClusterView, decision: Decision) -> Decision:
     stopped = next((host for host in hosts if host.state in STOPPED_STATES), None) if view.quorum is None else None
     if stopped and not all_are_taken:
         return with_obstacle(view, decision, describe_state(stopped))
-    voters_group = (i for i in view.group.instances.values() if i.lifecycle and i.id not in view.group.observers)
-    has_replacements = sum(not is_being_terminated(i) for i in voters_group) >= view.group.desired
-    if hosts == dead and (all_are_taken or has_replacements):
+    # Auto Scaling may never take another host. And if enough voters remain without the dead hosts, the outage has another cause.
+    if hosts == dead and all_are_taken and view_after_termination(view).majority_is_lost:
         decision = decision._replace(heals_by_itself=True)
     if auto_scaling_waits_for_this_node(view):
         reason = f"{describe_dead_hosts(view)}: this instance goes into service early, so that Auto Scaling can take the next one"
@@ -261,12 +271,13 @@ def auto_scaling_waits_for_this_node(view: ClusterView) -> bool:
 def ensemble_may_serve_unseen(view: ClusterView) -> bool:
     """Whether this node may only be cut off from the members. Members that serve write no reports, so they look unresponsive.
 
-    An ensemble that serves keeps the data in the bucket recent, and a member that has lost the quorum reports its data.
+    An ensemble that serves keeps its stream recent, and a member that has lost the quorum reports its data. A backup without a
+    stream gets old in any case.
     """
     if view.quorum is not None:
         return False
     backup = view.newest_backup
-    if backup is not None and backup.age is not None:
+    if backup is not None and backup.streamed and backup.age is not None:
         return backup.age <= majority_lost.silence_timeout_seconds(view)
     return not any(reports_data(view, i) and not majority_lost.instance_is_silent(view, i) for i in view.surviving_instances)
 
@@ -342,10 +353,11 @@ def seconds_for_backup_to_age(view: ClusterView) -> float:
 
 
 def with_older_backup(view: ClusterView, seconds: float) -> ClusterView:
+    """Return the view with older data in the bucket. The copy bucket is left out, because its lead does not grow."""
     backup = view.newest_backup
     if backup is None or backup.age is None:
         return view
-    return ClusterView(view.observation._replace(backup=backup._replace(age=backup.age + seconds)))
+    return ClusterView(view.observation._replace(backup=backup._replace(age=backup.age + seconds), newer_backup_in_copy=None))
 
 
 def recovers_by_itself(view: ClusterView) -> bool:

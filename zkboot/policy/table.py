@@ -531,7 +531,8 @@ COMMON_RULES = {
     dead_hosts.release_or_keep_dead_hosts: (
         "If a recovery waits only for instances that do not respond, a new instance completes its launch hook early, so that "
         "Auto Scaling can replace the next of them. The nodes extend the termination hooks of these instances instead during a "
-        "pause, and if the ensemble could not recover by itself when the hooks end, or if that is unknown."
+        "pause, and if the ensemble could not recover by itself when the hooks end, or if that is unknown. While an "
+        "operator command waits, they extend the hooks only during a pause and with `ensemble.require_lossless`."
     ),
     common_rules.back_off_in_crash_loop: (
         "If the server has exited soon after each of five starts in a row, the node waits half of `timing.start_limit` between "
