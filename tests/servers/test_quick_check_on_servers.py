@@ -26,7 +26,7 @@ from zkboot.zookeeper.config import dynamic_config
 from zkboot.zookeeper.data.snapshot_verifier import SnapshotVerifier
 from zkboot.zookeeper.protocol import four_letter_words
 
-PORTS = (2181, 12888, 3888)  # client, quorum and election; connections of other tests to 2888 would pass for new ones
+PORTS = (2181, 14888, 15888)  # client, quorum and election; other tests' connections to the usual ports would pass for new ones
 DEAR = {
     "boto3",
     "botocore",

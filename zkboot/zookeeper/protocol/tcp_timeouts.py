@@ -115,6 +115,8 @@ def _list_connections() -> Iterator[_Connection]:
 
 def _duplicate_process_sockets(pid: int, socket_names: set[str]) -> Iterator[socket.socket]:
     """Yield duplicates of the process's sockets with these names. Closing a duplicate does not end its connection."""
+    if not socket_names:
+        return
     import ctypes
     import errno
 
