@@ -1,6 +1,7 @@
 """The network of a region's machines: loopback, or a network namespace for each machine.
 
-As in EC2, a machine that is off is silent: packets to it vanish, and nothing refuses a connection.
+As in EC2, a machine that is off is silent: packets to it vanish, and nothing refuses a connection. A network
+can also forget idle connections (idle_connections.py).
 """
 
 import os
@@ -13,6 +14,7 @@ from pathlib import Path
 from typing import IO, Protocol
 
 from tests.lab.errors import NotPossibleHere
+from tests.lab.idle_connections import forget_idle_connections, idle_limit_from_environment, scale_keep_alive_times
 from tests.lab.isolation import BLACKHOLE_RULE, CLONE_NEWNET, call_libc, is_isolated, run_ip_commands
 from tests.lab.processes import state_and_parent
 
@@ -79,6 +81,11 @@ class Loopback:
         self._lock = threading.Lock()
 
     def prefixes(self) -> Iterator[str]:
+        if idle_limit := idle_limit_from_environment():
+            if not is_isolated():
+                raise NotPossibleHere("loopback can forget idle connections only in the lab's own network namespace")
+            forget_idle_connections(idle_limit)
+            scale_keep_alive_times(idle_limit)
         busy = listening_ranges() | blackholed_ranges()
         yield from (f"127.{second}" for second in self.CANDIDATES if second not in busy)
 
@@ -118,12 +125,17 @@ class Namespaces:
 
     The thread that opens the region enters the namespace, with all threads that it starts later. Each machine also has its own
     namespace, and a veth pair to the region's bridge. All of it ends with the machine's processes.
+
+    With an `idle_limit`, the machines forget connections that are idle for so many seconds. They have the image's keep-alive
+    times, or those of any other Linux without `image_sysctl`.
     """
 
     apart = True
     PREFIX = "10.77"
 
-    def __init__(self) -> None:
+    def __init__(self, idle_limit: int = 0, image_sysctl: bool = True) -> None:
+        self.idle_limit = idle_limit or idle_limit_from_environment()
+        self.image_sysctl = image_sysctl
         self._before = -1  # the namespace that the thread came from
 
     def prefixes(self) -> Iterator[str]:
@@ -167,6 +179,9 @@ class Namespaces:
             f"link add m{init} type veth peer name eth0 address {hardware} netns {init}", f"link set m{init} master lab up"
         )
         run_ip_commands("link set lo up", f"address add {address}/16 dev eth0", "link set eth0 up", prefix=self.typed(init, ()))
+        if self.idle_limit:
+            forget_idle_connections(self.idle_limit, self.typed(init, ()))
+            scale_keep_alive_times(self.idle_limit, self.typed(init, ()), self.image_sysctl)
 
     def typed(self, init: int, command: Sequence[str]) -> list[str]:
         return ["nsenter", f"--net=/proc/{init}/ns/net", *command]

@@ -5,12 +5,11 @@ addresses are no matter of security groups: the metadata service, AWS's resolver
 """
 
 import json
-import subprocess
 from collections.abc import Iterable, Iterator, Sequence
 
 from moto.ec2.models.security_groups import SecurityGroup
 
-from tests.lab.errors import NotPossibleHere
+from tests.lab.idle_connections import run_nft
 from tests.lab.region import AWS_PORT
 
 HTTPS_PORTS = f"{{ 443, {AWS_PORT} }}"  # the lab's AWS has another port than AWS
@@ -37,12 +36,12 @@ def install_egress_rules(groups: Iterable[SecurityGroup], vpc: str, inside: Sequ
     """
     allowed = [line for group in groups for line in _accept_rules(group, vpc)]
     if allowed and "ip daddr 0.0.0.0/0 accept" not in allowed:
-        _run_nft(["-f", "-"], inside, RULES.format(allowed="\n    ".join(allowed)))
+        run_nft(["-f", "-"], inside, RULES.format(allowed="\n    ".join(allowed)))
 
 
 def blocked_connections(inside: Sequence[str]) -> set[tuple[str, int]]:
     """Return the targets of the connections that no rule allowed, as address and port."""
-    listing = json.loads(_run_nft(["--json", "list", "set", "ip", "lab", "lost"], inside))
+    listing = json.loads(run_nft(["--json", "list", "set", "ip", "lab", "lost"], inside))
     (blocked,) = [entry["set"] for entry in listing["nftables"] if "set" in entry]
     return {tuple(element["concat"]) for element in blocked.get("elem", ())}
 
@@ -52,10 +51,3 @@ def _accept_rules(group: SecurityGroup, vpc: str) -> Iterator[str]:
         if target := vpc if rule.source_group else rule.cidr_ipv4:
             ports = HTTPS_PORTS if rule.from_port == rule.to_port == 443 else f"{rule.from_port}-{rule.to_port}"
             yield f"ip daddr {target} {'' if rule.ip_protocol == '-1' else f'{rule.ip_protocol} dport {ports} '}accept"
-
-
-def _run_nft(arguments: Sequence[str], inside: Sequence[str], text: str = "") -> str:
-    done = subprocess.run([*inside, "nft", *arguments], input=text, capture_output=True, text=True, check=False)
-    if done.returncode:
-        raise NotPossibleHere(f"nft {' '.join(arguments)}: {done.stderr.strip()}")
-    return done.stdout

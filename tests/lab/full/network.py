@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from moto.ec2.models.security_groups import SecurityGroup
 
 from tests.lab.full import firewall
+from tests.lab.idle_connections import AWS_IDLE_LIMIT_SECONDS, idle_limit_from_environment
 from tests.lab.isolation import run_ip_commands
 from tests.lab.network import Namespaces
 
@@ -12,10 +13,13 @@ METADATA_ADDRESS = "169.254.169.254"
 
 
 class Bridge(Namespaces):
-    """The network 10.77.0.0/16, and 169.254.169.254 on its bridge."""
+    """The network 10.77.0.0/16, and 169.254.169.254 on its bridge.
+
+    An instance's boot applies the image's keep-alive time as it is. So if this network forgets, it has AWS's own limit.
+    """
 
     def __init__(self) -> None:
-        super().__init__()
+        super().__init__(AWS_IDLE_LIMIT_SECONDS if idle_limit_from_environment() else 0, image_sysctl=False)
         self.groups: dict[str, list[SecurityGroup]] = {}  # address -> the security groups
 
     def prefixes(self) -> Iterator[str]:
