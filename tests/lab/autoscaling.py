@@ -42,6 +42,7 @@ from typing import Any, NamedTuple
 from moto.autoscaling.exceptions import AutoscalingClientError, ValidationError
 from moto.autoscaling.models import ASG_NAME_TAG, FakeAutoScalingGroup, InstanceState, autoscaling_backends
 from moto.ec2.models.instances import Instance
+from moto.ec2.utils import convert_tag_spec
 
 from tests.lab.autoscaling_zones import emptiest_zones, fullest_zones, is_unbalanced
 from tests.lab.refresh import ACTIVE_STATUSES, InstanceRefresh
@@ -415,7 +416,10 @@ class AutoScaling:
             1,
             group.user_data,
             group.security_groups,
-            tags={"instance": {**group.get_propagated_tags(), ASG_NAME_TAG: group.name, **group.instance_tags}},
+            tags={
+                "instance": {**group.get_propagated_tags(), ASG_NAME_TAG: group.name, **group.instance_tags},
+                "volume": volume_tags(group),
+            },
             launch_config=group.launch_config,
             launch_template={"LaunchTemplateId": group.ec2_launch_template.id, "Version": str(launch_template_version(group))},
             is_instance_type_default=False,
@@ -556,6 +560,12 @@ def zones_of(states: Sequence[InstanceState]) -> list[str]:
 def launch_template_version(group: FakeAutoScalingGroup) -> int:
     """Return the version of the launch template that the group uses for new instances."""
     return int(group.ec2_launch_template.get_version(group.launch_template_version).number)
+
+
+def volume_tags(group: FakeAutoScalingGroup) -> dict[str, str]:
+    """Return the tags of a new instance's volumes. They come only from the launch template, and never from the group."""
+    template = group.ec2_launch_template.get_version(group.launch_template_version).data
+    return convert_tag_spec(template.get("TagSpecifications", [])).get("volume", {})
 
 
 def set_instance_state(instance: Instance, name: str) -> None:

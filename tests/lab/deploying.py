@@ -154,6 +154,7 @@ EC2_RESOURCE_TYPES = {
     "sgr": "security-group-rule",
     "snap": "snapshot",
     "subnet": "subnet",
+    "vol": "volume",
     "vpce": "vpc-endpoint",
 }
 

@@ -15,6 +15,7 @@ from tests.lab.full import base, image
 from tests.lab.full.apply import CIDR, EXAMPLE
 from tests.lab.full.region import HEAP, FullRegion
 from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET
+from tests.lab.idle_connections import AWS_IDLE_LIMIT_SECONDS
 from tests.lab.machines import CHECKOUT
 from tests.lab.region import REGION
 from tests.lab.settings import FAST_SETTINGS, deep_merge
@@ -58,6 +59,7 @@ def run_aws_check(arguments: Sequence[str], ready: bool = False, chosen: base.Ba
     golden = image.ensure_image(print, chosen=chosen) if ready else None
     source = image.source_image(chosen, print)
     region = FullRegion(golden)
+    region.network.idle_limit = AWS_IDLE_LIMIT_SECONDS  # moto ignores the limit that the story `idle` sets
     with region, ExitStack() as stack:
         if golden is None:
             # The agent of Systems Manager comes from AWS, and the lab does its work.

@@ -12,6 +12,7 @@ from typing import NamedTuple
 import boto3
 from botocore.exceptions import BotoCoreError, ClientError
 
+from tests.tools.aws_check.ageing import PROMISED_GROWTH_SECONDS
 from tests.tools.aws_check.errors import CheckError
 from tests.tools.aws_check.laptop import OPERATOR, VIEWER
 from tests.tools.aws_check.leftovers import Item
@@ -180,6 +181,17 @@ def names(scene: Scene) -> tuple[str, bool]:
     return ", ".join(sorted(found)) or "no address", found == {instance.address for instance in scene.instances()}
 
 
+def forgetting(scene: Scene) -> tuple[str, bool]:
+    """If AWS has kept the connection, the story has passed without the fault that it is about."""
+    return f"a connection without keep-alive probes was {scene.idle_connection}", scene.idle_connection == "forgotten"
+
+
+def growth(scene: Scene) -> tuple[str, bool | None]:
+    if scene.growth_seconds is None:
+        return "the call was allowed, but an emulated instance's root file system is on no volume", None
+    return f"{scene.growth_seconds:.0f} s after the call", scene.growth_seconds <= PROMISED_GROWTH_SECONDS
+
+
 NO_STATUS_CHECKS = "an emulated region has no status checks"
 
 
@@ -234,6 +246,14 @@ AT_THE_END = (
     Assumption("figures", "CloudWatch extracts the metrics from the journals.", figures),
 )
 AFTER = {  # the story of this name
+    "idle": (
+        Assumption(
+            "forgetting", "A security group forgets a connection that has been idle for its `TcpEstablishedTimeout`.", forgetting
+        ),
+    ),
+    "disk": (
+        Assumption("growth", "After `modify-volume`, the root file system grows within a minute, without a reboot.", growth),
+    ),
     "dead": (
         Assumption(
             "marking", "Auto Scaling begins to terminate an instance at most five minutes after it stops responding.", marking

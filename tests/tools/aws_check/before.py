@@ -19,6 +19,7 @@ STANDARD = "acdhimrtz"  # the first letters of the instance types that share thi
 ACTIONS = (
     *("ec2:RunInstances", "ec2:CreateVpc", "ec2:CreateInternetGateway", "ec2:CreateLaunchTemplate", "ec2:TerminateInstances"),
     *("ec2:RebootInstances", "ec2:StopInstances", "ec2:StartInstances", "ec2:DeregisterImage", "ec2:DeleteSnapshot"),
+    *("ec2:ModifyNetworkInterfaceAttribute", "ec2:DescribeVolumes"),
     *("autoscaling:CreateAutoScalingGroup", "autoscaling:StartInstanceRefresh"),
     *("iam:CreateRole", "iam:PutRolePolicy", "iam:CreateInstanceProfile", "iam:PassRole"),
     *("s3:CreateBucket", "s3:DeleteBucket", "s3:PutBucketVersioning", "logs:CreateLogGroup", "logs:DeleteLogGroup"),

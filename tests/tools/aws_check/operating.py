@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 from tests.tools.aws_check.client import ROOT
 from tests.tools.aws_check.errors import CheckError
 from tests.tools.aws_check.laptop import OPERATOR, RESCUER, VIEWER
-from tests.tools.aws_check.scene import Scene, ids
+from tests.tools.aws_check.scene import Instance, Scene, ids
 from zkboot.errors import EXIT_FAILED, EXIT_HALTED
 
 # With these properties a server gives only six sessions: enough to join, also at a later try, but not for a canary's comparisons.
@@ -116,14 +116,16 @@ def require_tls(scene: Scene) -> None:
     expect(not scene.ask("connects"), "A client in plain text can still read.")
 
 
-def restart(scene: Scene) -> None:
-    def servers() -> set[tuple[str, str]]:
-        return {(one.id, scene.shell.run(one.id, "systemctl show -P InvocationID zookeeper")) for one in scene.instances()}
+def read_server_starts(scene: Scene, members: list[Instance]) -> set[tuple[str, str]]:
+    """Return each member's id, with systemd's id for the last start of its server."""
+    return {(one.id, scene.shell.run(one.id, "systemctl show -P InvocationID zookeeper")) for one in members}
 
-    before = servers()
+
+def restart(scene: Scene) -> None:
+    before = read_server_starts(scene, scene.instances())
     scene.laptop.confirmed("restart", "--new-password")
     scene.until_done(3)
-    expect(not before & servers(), "A server has not restarted.")
+    expect(not before & read_server_starts(scene, scene.instances()), "A server has not restarted.")
 
 
 def revoke(scene: Scene) -> None:

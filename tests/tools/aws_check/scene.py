@@ -23,6 +23,7 @@ from zkboot.errors import EXIT_DONE
 CLIENT = Path(__file__).with_name("client.py")
 THERE = "/root/client.py"
 PYTHON = "/opt/zkboot/bin/python"
+BOOT = "cat /proc/sys/kernel/random/boot_id"
 DEADLINE = 1800.0  # seconds until each state must be reached
 LOOK_EVERY = 1.0  # seconds
 FLOWS = 2.0  # seconds: a newer acknowledged write shows that the ensemble takes writes
@@ -93,6 +94,8 @@ class Scene:
         self.fewest = 0  # in service at the same time, since the story began
         self.ended: list[str] = []  # the instances that a story has stopped or terminated last
         self.dead_hosts: DeadHosts | None = None
+        self.idle_connection = ""  # what became of a connection without keep-alive probes: forgotten, kept or closed
+        self.growth_seconds: float | None = None  # from ModifyVolume until the root file system was larger
         self.balancer = ""  # its connect string
         self._moves = moves
 

@@ -4,13 +4,11 @@ from collections.abc import Callable
 from functools import partial
 from typing import NamedTuple
 
-from tests.tools.aws_check import dead_hosts, operating
+from tests.tools.aws_check import ageing, dead_hosts, operating
 from tests.tools.aws_check.client import PORT
 from tests.tools.aws_check.errors import CheckError
 from tests.tools.aws_check.operating import back_up
-from tests.tools.aws_check.scene import Instance, Scene, ids
-
-BOOT = "cat /proc/sys/kernel/random/boot_id"
+from tests.tools.aws_check.scene import BOOT, Instance, Scene, ids
 
 
 def nothing(scene: Scene) -> None:
@@ -108,6 +106,8 @@ def end(scene: Scene, instances: list[Instance]) -> None:
 STORIES = (
     Story("kill", "the leader is killed", 1, kill),
     Story("terminate", "an instance is terminated and replaced", 4, terminate),
+    Story("idle", "the leader is terminated after six idle minutes", 12, ageing.lose_leader, prepare=ageing.let_connections_idle),
+    Story("disk", "an operator enlarges a root volume", 2, ageing.enlarge_root_volume),
     Story("early", "a successor is terminated while it boots", 6, early),
     Story("grow", "the group goes from 3 to 5", 4, partial(operating.scale, size=5), members=5),
     Story("shrink", "the group goes from 5 to 3", 4, partial(operating.scale, size=3), members=5),
