@@ -38,7 +38,9 @@ MEASUREMENTS = {
     "start": Measurement("three machines to an ensemble", ensembles.start, 2),
     "join": Measurement("one joins two", ensembles.join, 2),
     "replace": Measurement("a terminated instance is replaced", ensembles.replace, 2),
-    "silent": Measurement("the leader's host dies silently, at production's settings, against etcd (root)", silent, 2),
+    "silent": Measurement(
+        "the leader's host dies silently, at production's settings: against etcd, and after idling (root)", silent, 3
+    ),
     "stuck": Measurement(
         "a half-dead server is healed, at production's timing",
         half_dead.measure_healing,

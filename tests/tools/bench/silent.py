@@ -2,6 +2,9 @@
 
 Each host is a network namespace, and is unplugged before its processes are killed. A writer on each survivor writes every 20 ms,
 and tries again at once after a failure. So this is the ensemble's pause: a client library adds its own waiting.
+
+Then the same happens to an ensemble that has idled for longer than its network remembers a connection. That limit is seconds here
+instead of AWS's 350 s, and the kernel's keep-alive times are shorter in the same ratio.
 """
 
 import json
@@ -25,7 +28,7 @@ from tests.lab import ensemble
 from tests.lab.group import Group
 from tests.lab.isolation import run_ip_commands
 from tests.lab.network import ENDLESS_ARP_COMMAND, Namespaces
-from tests.lab.quorum import count_keepalive_connections
+from tests.lab.quorum import count_keepalive_connections, list_election_peers, wait_until_idle_connections_are_forgotten
 from tests.lab.region import Region
 from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS
 from tests.lab.settings import FAST_SETTINGS
@@ -39,6 +42,7 @@ NO_ETCD = (
     " micromamba create -p ~/etcd -c conda-forge etcd, and add ~/etcd/bin to the PATH"
 )
 BETWEEN_WRITES, CALM = 0.02, 3.0  # seconds; the host dies after at least CALM seconds of writes
+IDLE_LIMIT = 6  # seconds
 RECONNECT = {"max_tries": -1, "delay": 0.05, "backoff": 1, "max_jitter": 0}
 PUT_SECONDS = 0.2  # etcd loses a write that it has sent on to the dead leader, so its writer must give up early
 CLIENT_PORT, PEER_PORT = 2379, 2380
@@ -62,6 +66,24 @@ def silent(samples: int, step: Step) -> Figures:
             theirs += [of_etcd(region, hosts, calm)] if hosts else []
         against = f"etcd {hosts[0].status()['version']} with its defaults" if hosts else ""
     yield Figure("the leader's host dies silently: the pause of writes", "s", tuple(ours), tuple(theirs), against)
+    idled = []
+    with Region(Namespaces(IDLE_LIMIT)) as region:
+        zk = region.group(size=3, forked=False, settings=SHIPPED)
+        for _ in range(samples):
+            step("the host of an idled ensemble's leader dies")
+            idle(zk)
+            idled.append(of_zkboot(zk, chance.random()))
+    yield Figure("the same after idle connections were forgotten", "s", tuple(idled), tuple(ours), "a new ensemble")
+
+
+def idle(zk: Group) -> None:
+    """Let the election connection between the followers idle. A new ensemble may have none, and a server's start opens it."""
+    zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
+    one, other = zk.followers()
+    if other.address not in list_election_peers(one):
+        one.reboot()
+        zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
+    wait_until_idle_connections_are_forgotten(zk.region, one)
 
 
 def of_zkboot(zk: Group, calm: float) -> float:
