@@ -72,7 +72,8 @@ def a_conflict_names_both(f: Facts, d: Decision) -> bool:
 @invariant(Action.HALT)
 def a_halt_gives_the_command(f: Facts, d: Decision) -> bool:
     """If a node halts for a loss, its sentence gives the exact command to continue, or says how to put the missing thing back."""
-    return conflicting(f) or "`zkboot " in d.reason or ("`aws s3api " in d.reason and f.seen.record is None)
+    choices = " ".join(d.choices)
+    return conflicting(f) or "`zkboot " in choices or ("`aws s3api " in choices and f.seen.record is None)
 
 
 @invariant(Action.HALT)

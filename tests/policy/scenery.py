@@ -51,7 +51,6 @@ from zkboot.policy.terms import (
     CONDITION_NO_QUORUM,
     CONDITION_NO_QUORUM_SEEN,
     CONDITION_ONLY_FAILING_MEMBER,
-    CONDITION_REPORTS_DUE,
     CONDITION_SERVER_NOT_SERVING,
     CONDITION_SERVER_STUCK,
     majority_lost_condition_name,
@@ -502,8 +501,7 @@ def observe_alone(s: Alone) -> Observation:
         if r
     }
     held = {
-        name: ConditionAge(PATIENCE[s.no_quorum], FOUND)
-        for name in (CONDITION_NO_QUORUM, CONDITION_NO_QUORUM_SEEN, CONDITION_REPORTS_DUE)
+        name: ConditionAge(PATIENCE[s.no_quorum], FOUND) for name in (CONDITION_NO_QUORUM, CONDITION_NO_QUORUM_SEEN)
     } | silence_of(s.server)
     if s.too_few == "long, before a raise":
         held[majority_lost_condition_name(REVISION - 1)] = ConditionAge(PATIENCE["long"], FOUND)

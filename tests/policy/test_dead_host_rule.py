@@ -27,7 +27,7 @@ from zkboot.model import (
 )
 from zkboot.policy import plan_cycle
 from zkboot.policy.dead_hosts import estimate_recovery_seconds
-from zkboot.policy.terms import CONDITION_DEAD_HOSTS_NEEDED, CONDITION_NO_QUORUM, CONDITION_REPORTS_DUE
+from zkboot.policy.terms import CONDITION_DEAD_HOSTS_NEEDED, CONDITION_NO_QUORUM
 
 
 class Case(NamedTuple):
@@ -67,7 +67,7 @@ def describe_voter(server_id: int, word: str) -> tuple[Instance, Report]:
 def observe_case(case: Case, obstacle_has_lasted: bool = True) -> Observation:
     backup = BACKUP[case.backup]  # a lost quorum has uploaded nothing for some minutes
     lasting = {CONDITION_DEAD_HOSTS_NEEDED: ConditionAge(61.0 if obstacle_has_lasted else 59.0, 0.0)}
-    waited = dict.fromkeys((CONDITION_NO_QUORUM, CONDITION_REPORTS_DUE), ConditionAge(121.0 if case.waited else 119.0, 0.0))
+    waited = {CONDITION_NO_QUORUM: ConditionAge(121.0 if case.waited else 119.0, 0.0)}
     seen = observe(Alone(disk="empty", own="empty", promise=True))
     assert isinstance(seen.group, Group) and isinstance(seen.reports, dict)
     voters = [describe_voter(2, "dead"), describe_voter(3, case.second), describe_voter(4, case.third)]
@@ -133,17 +133,8 @@ def test_a_dead_host_is_kept_exactly_during_a_pause_and_if_no_recovery_would_fol
         assert (decision.hook_to_extend == "launch") == (keeps and case.lifecycle == "Pending:Wait"), case
 
 
-@pytest.mark.parametrize("interruption", ("none", "operator command", "S3"))
-def test_silence_counts_only_from_the_moment_at_which_members_can_report_again(interruption: str) -> None:
-    seen = observe_case(Case(brake="setting"))
-    before = {
-        "none": seen,
-        "operator command": seen._replace(record=record_of("created, seed other", "none", "intent", (2, 3, 4), ())),
-        "S3": seen._replace(reports=Unknown("timeout")),
-    }[interruption]
-    still_timed = {name: age for name, age in seen.condition_ages.items() if name in plan_cycle(before).conditions}
-    steps = " ".join(plan_cycle(seen._replace(condition_ages=still_timed)).choices)
-    assert ("stop-instances" in steps, "terminate-instances" in steps) == (interruption == "none",) * 2
+def test_the_next_step_for_kept_hosts_is_their_page() -> None:
+    assert plan_cycle(observe_case(Case(brake="setting"))).choices == ("see docs/dead-hosts.md",)
 
 
 @pytest.mark.parametrize("fact", ("record", "reports", "backup", "termination_timeout"))

@@ -12,7 +12,7 @@ from zkboot.loop.cycle import format_decision_multiline
 from zkboot.model import Action, ConditionAge, DiskState, Mode, Observation, ResourceNames, ServerHealth, Symptom
 from zkboot.policy import decide_by_table, explain_skipped_rows, plan_cycle
 from zkboot.policy.table import ROWS
-from zkboot.policy.terms import CONDITION_NO_QUORUM, CONDITION_REPORTS_DUE, CONDITION_SERVER_STUCK, CONDITION_WAITING
+from zkboot.policy.terms import CONDITION_NO_QUORUM, CONDITION_SERVER_STUCK, CONDITION_WAITING
 
 
 @pytest.fixture(scope="module")
@@ -69,7 +69,9 @@ def test_each_wait_that_lasts_names_a_command(sample: list[Observation]) -> None
         first = plan_cycle(seen)
         if first.action is Action.WAIT:
             later = plan_cycle(seen._replace(condition_ages={**seen.condition_ages, CONDITION_WAITING: ConditionAge(61.0, 0.0)}))
-            assert CONDITION_WAITING in first.conditions and re.search(r"`(zkboot|aws) [a-z]", later.reason), later
+            assert CONDITION_WAITING in first.conditions and re.search(
+                r"`(zkboot|aws) [a-z]|docs/", format_decision_multiline(later)
+            )
 
 
 @pytest.mark.parametrize(
@@ -82,11 +84,11 @@ def test_each_wait_that_lasts_names_a_command(sample: list[Observation]) -> None
     ids=["an election", "a report", "a seed"],
 )
 def test_a_wait_for_a_stopped_instance_says_start_it(situation: Alone) -> None:
-    assert plan_cycle(observe(situation)).reason.endswith("start the stopped i-2: `aws ec2 start-instances --instance-ids i-2`")
+    assert plan_cycle(observe(situation)).choices == ("start the stopped i-2: `aws ec2 start-instances --instance-ids i-2`",)
 
 
 def test_each_step_that_can_lose_writes_says_so_and_comes_last(sample: list[Observation]) -> None:
-    lasting = dict.fromkeys((CONDITION_WAITING, CONDITION_NO_QUORUM, CONDITION_REPORTS_DUE), ConditionAge(1000.0, 0.0))
+    lasting = dict.fromkeys((CONDITION_WAITING, CONDITION_NO_QUORUM), ConditionAge(1000.0, 0.0))
     for seen in sample:
         decision = plan_cycle(seen._replace(condition_ages={**seen.condition_ages, **lasting}))
         assert not list(find_faults_of_wording(parse_steps(format_decision_multiline(decision)))), decision

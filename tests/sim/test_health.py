@@ -185,11 +185,12 @@ def test_what_keeps_a_member_from_its_replacement(
     assert sum("set-instance-health" in line for line in sim.story) == (guard == "no right")
 
 
-def test_the_successor_of_one_of_two_that_hang_gives_the_command(directed: Director, nodes: list[Node]) -> None:
+def test_the_successor_of_one_of_two_that_hang_names_it_and_the_page(directed: Director, nodes: list[Node]) -> None:
     directed.sim.power_off(nodes[1])
     directed.terminate(nodes[0])
     new = directed.launch_another(3)
-    directed.wait(lambda: f"`aws ec2 reboot-instances --instance-ids {nodes[1].id}`" in new.said, "the command", 120)
+    directed.wait(lambda: "docs/troubleshooting.md#no-quorum" in new.said, "the page", 120)
+    assert f"no report comes from {nodes[1].id};" in new.said
     directed.sim.boot(nodes[1])
     directed.assert_recovers()
 

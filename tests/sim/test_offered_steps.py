@@ -69,17 +69,13 @@ def test_no_termination_is_offered_for_a_slow_seed(outage: Outage, point: str, i
         outage.directed.assert_recovers()
 
 
-def test_a_seed_is_doubted_only_after_a_long_time(outage: Outage) -> None:
+def test_a_seed_that_takes_very_long_gets_its_page_and_no_reboot(outage: Outage) -> None:
     seed, lost = outage.struck
     outage.directed.terminate(lost, outage.survivor)
     outage.sim.islands.clear()
     outage.directed.reach(seed, "before build")
-    waiting = next(node for node in outage.sim.living() if node is not seed)
-    outage.directed.wait(lambda: waiting.last and waiting.last.decision.heals_by_itself, "the recovery is under way")
-    outage.directed.run(LONG_SECONDS)
-    assert not outage.steps(waiting) and waiting.last and not waiting.last.decision.heals_by_itself
-    outage.directed.wait(lambda: outage.steps(waiting), "a step", LONG_SECONDS)
-    assert [(step.verb, step.instances) for step in outage.steps(waiting)] == [("reboot", (seed.id,))]
+    outage.directed.run(2 * LONG_SECONDS)
+    assert not outage.has_offered("aws ec2") and outage.has_offered("shows the progress; see docs/troubleshooting.md#no-quorum")
 
 
 def test_the_judge_finds_dead_hosts_that_are_counted_as_voters(outage: Outage) -> None:
@@ -89,60 +85,34 @@ def test_the_judge_finds_dead_hosts_that_are_counted_as_voters(outage: Outage) -
     assert outage.has_found(advice_judge.COUNTS_DEAD_VOTERS)
 
 
-def test_by_default_the_advice_is_to_wait(outage: Outage) -> None:
+@pytest.mark.parametrize("brake", ("none", "require_lossless", "pause", "the termination hangs"))
+def test_dead_hosts_get_their_page_and_no_command(outage: Outage, brake: str) -> None:
     outage.fail_hosts()
-    outage.wait_for("wait")
-    assert outage.steps()[0].verb == "wait" and "docs/dead-hosts.md" in outage.survivor.said
-    assert "terminate" not in {step.verb for step in outage.steps()}
-    outage.directed.wait(lambda: outage.directed.record().generation == 2, "a reseed", 2 * LONG_SECONDS)
-    outage.directed.assert_recovers()
+    if brake == "require_lossless":
+        outage.sim.require_lossless()
+    elif brake == "pause":
+        pause.begin_pause(outage.survivor.world, "c", 3600)
+    elif brake == "the termination hangs":
+        for node in outage.struck:
+            node.machine.hangs = True
+        outage.directed.terminate(*outage.struck)
+    outage.directed.wait(lambda: outage.survivor.said.endswith("; next step: see docs/dead-hosts.md"), "the page", LONG_SECONDS)
+    outage.directed.run(60)
+    assert not outage.has_offered("aws ec2") and not outage.steps()
 
 
-def test_the_next_step_for_kept_hosts_loses_nothing(outage: Outage) -> None:
-    outage.sim.require_lossless()
-    outage.fail_hosts()
-    termination = outage.wait_for("terminate")
-    assert [step.verb for step in outage.steps()] == ["stop", "reboot", "terminate"]
-    assert termination.instances == tuple(node.id for node in outage.struck)
-    (next_step,) = parse_steps(outage.survivor.said)
-    outage.operator.take(next_step, outage.survivor)
+def test_a_stopped_member_is_started(outage: Outage) -> None:
+    outage.sim.fleet.frozen = True
+    outage.sim.islands.clear()
+    for node in outage.struck:
+        outage.sim.fleet.stop(node.machine, True)
+    outage.operator.take(outage.wait_for("start"), outage.survivor)
     outage.directed.assert_recovers()
     assert not outage.sim.ledger.excused and outage.directed.record().generation == 1
 
 
-def test_a_host_that_boots_is_not_stopped_again(outage: Outage) -> None:
+def test_a_member_that_is_cut_off_offers_no_step_against_the_quorum(outage: Outage) -> None:
     outage.sim.require_lossless()
-    outage.fail_hosts()
-    move = outage.wait_for("stop")
-    outage.sim.nodes[move.instances[0]].aws = False  # so that its first report comes late
-    outage.directed.hold(outage.sim.nodes[move.instances[0]], "server start")
-    outage.operator.take(move, outage.survivor)
-    outage.directed.run(30)
-    assert [step.verb for step in outage.steps()] == ["wait", "reboot"]
-
-
-def test_a_pause_offers_no_termination_and_says_to_resume(outage: Outage) -> None:
-    outage.fail_hosts()
-    pause.begin_pause(outage.survivor.world, "c", 3600)
-    assert "`zkboot resume`" in outage.wait_for("stop").sentence
-    assert "terminate" not in {step.verb for step in outage.steps()}
-
-
-def test_a_termination_that_hangs_is_forced(outage: Outage) -> None:
-    outage.fail_hosts()
-    for node in outage.struck:
-        node.machine.hangs = True
-    outage.directed.terminate(*outage.struck)
-    force = outage.wait_for("terminate")
-    assert parse_steps(outage.survivor.said)[0].instances == force.instances == tuple(node.id for node in outage.struck)
-    assert not outage.sim.run(60, lambda: "waiting" in outage.survivor.said and force not in outage.steps())
-    outage.operator.take(force, outage.survivor)
-    outage.directed.assert_recovers()
-
-
-def test_a_member_that_is_cut_off_offers_no_termination_of_the_majority(outage: Outage) -> None:
-    outage.sim.require_lossless()
-    outage.wait_for("reboot")
-    outage.directed.run(60)
-    assert [step.verb for step in outage.steps()] == ["reboot"]
+    outage.directed.run(LONG_SECONDS)
+    assert outage.has_offered("shows which instances are alive") and not outage.has_offered("aws ec2")
     outage.directed.assert_recovers()

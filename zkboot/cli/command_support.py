@@ -124,7 +124,7 @@ def run_loop_under_node_lock(
         )
         if quiet:
             return
-        log(cycle.message, row=cycle.decision.row, action=str(cycle.decision.action))
+        log(cycle.log_line, row=cycle.decision.row, action=str(cycle.decision.action))
 
     with hold_node_lock(settings.node.state_dir, lock_timeout(settings), log, clock):
         if operator := getattr(options, "operator", None):  # a generation may have begun during the wait for the lock

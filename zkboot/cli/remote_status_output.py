@@ -7,6 +7,7 @@ from zkboot.cli.command_hints import NO_REWRITING, HintRewriter
 from zkboot.cli.json_schema import to_json_value
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.model import Action
+from zkboot.model.cycle import append_choices
 from zkboot.policy import data_loss
 from zkboot.remote import cluster_health, cluster_warnings, current_metrics, outage
 from zkboot.remote.cluster_facts import ClusterFacts, GroupInstance
@@ -117,12 +118,11 @@ def _explain_health(facts: ClusterFacts, health: Health, tolerance: int | None) 
 
 def _format_problem(problem: ZkbootError, hints: HintRewriter) -> str:
     """Format a problem. A halt gets a line for each of the operator's choices."""
-    if not isinstance(problem, cluster_health.MemberHalted) or not problem.choices:
+    if not isinstance(problem, cluster_health.MemberHalted):
         return hints.rewrite_text(escape_unprintable(str(problem)))
-    cause, _, advice = str(problem).partition("; ".join(problem.choices))
-    return hints.rewrite_text(
-        "\n  - ".join(map(escape_unprintable, (cause.rstrip(), *problem.choices))) + escape_unprintable(advice)
-    )
+    choices = [escape_unprintable(choice) for choice in problem.choices]
+    text = append_choices(escape_unprintable(problem.cause), choices, is_halt=True, one_a_line=True)
+    return hints.rewrite_text(f"{text}; {problem.next_step}")
 
 
 def _collect_problems(facts: ClusterFacts) -> list[ZkbootError]:
@@ -130,7 +130,11 @@ def _collect_problems(facts: ClusterFacts) -> list[ZkbootError]:
     obstacles = {error.next_step: error for error in cluster_health.find_rollout_blockers(facts)}
     instance_problems = (problem for problem in find_problems_not_covered_by(facts, list(obstacles.values())) if problem.serious)
     blocked = (UnknownFact(problem.problem, problem.next_step) for problem in instance_problems)
-    warnings = [*cluster_health.describe_lasting_faults(facts), *cluster_warnings.describe_notices(facts, degrading=False)]
+    warnings = [
+        *cluster_health.describe_lasting_faults(facts),
+        *cluster_warnings.describe_filling_disks(facts),
+        *cluster_warnings.describe_notices(facts, degrading=False),
+    ]
     other_processes = set(facts.suspended_processes) - set(cluster_health.find_blocking_suspensions(facts))
     suspensions = cluster_warnings.describe_suspensions(other_processes)
     return [

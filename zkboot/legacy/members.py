@@ -56,7 +56,7 @@ migrate.import_files ImportFolders exported=is_zkboot_export
 model.cycle Action ABANDON=ABANDON_LAUNCH ARCHIVE=QUARANTINE LET_GO=COMPLETE_TERMINATION_HOOK LET_IN=COMPLETE_LAUNCH_HOOK
 model.cycle Action MEND=REPAIR_LOG OBEY=STOP_FOR_INTENT PROVE=PROVE_QUORUM ROLL=ROLLING_RESTART SEED=BUILD_SEED
 model.cycle Action WITHDRAW=WITHDRAW_PROMISE
-model.cycle Decision noted=conditions
+model.cycle Decision noted=conditions reason_without_choices=reason
 model.cycle Observation held=condition_ages taken=terminating
 model.ensemble Configuration server=find_server
 model.ensemble DiskData for_report=trimmed_for_report ids=server_ids told=trimmed_for_report

@@ -23,6 +23,7 @@ from zkboot.loop.node_state import NodeState
 from zkboot.loop.server_health import record_server_health
 from zkboot.loop.unknown_facts import read_or_unknown
 from zkboot.model import Action, Decision, GenerationState, Observation, ReasonCode, Unknown
+from zkboot.model.cycle import append_choices
 from zkboot.node_protocols import ServerStats
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.common_rules import ACTIONS_ALLOWED_WITHOUT_AWS, decision_starts_server
@@ -41,7 +42,7 @@ IDLE_ACTIONS = (Action.WAIT, Action.HALT, Action.HEALTHY)
 
 
 class CycleResult(NamedTuple):
-    """The result of one cycle: the observation (None if the cycle has failed), the decision, and the message to log."""
+    """The result of one cycle: the observation (None if the cycle has failed), the decision, and what has happened."""
 
     observation: Observation | None
     decision: Decision
@@ -51,6 +52,10 @@ class CycleResult(NamedTuple):
     record_etag: str = ""  # of the record before the decision
     warns: bool = False  # the message is logged although the node is healthy
     blocker: str = ""  # why this node has been unable to go on for a while (`zkboot.loop.blockers`)
+
+    @property
+    def log_line(self) -> str:
+        return append_choices(self.message, self.decision.choices, self.decision.action is Action.HALT)
 
     @property
     def exit_code(self) -> int:
@@ -334,8 +339,7 @@ def result_from_error(error: ZkbootError) -> CycleResult:
 
 def format_decision_multiline(decision: Decision, suffix: str = "") -> str:
     """Format the decision for an operator's terminal, with one choice a line. A log message is always one line."""
-    lines = [decision.reason_without_choices, *(f"- {choice}" for choice in decision.choices)]
-    lines[-1] += suffix
+    lines = [append_choices(decision.reason + suffix, decision.choices, decision.action is Action.HALT, one_a_line=True)]
     if decision.report:
         lines.append(f"first, this node writes its report ({decision.report})")
     if decision.marks_disk_replaced:

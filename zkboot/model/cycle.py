@@ -1,6 +1,6 @@
 """The input and the output of the policy: the observation of one cycle, and the decision."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from enum import StrEnum
 from typing import NamedTuple
 
@@ -21,8 +21,6 @@ from zkboot.model.facts import (
     Unknown,
 )
 from zkboot.model.stored import ClusterRecord, Report, ReportedState
-
-NEXT_STEP_PREFIX = "; next step: "  # in the reason of a wait, before its first choice
 
 
 class ResourceNames(NamedTuple):
@@ -135,9 +133,7 @@ class Decision(NamedTuple):
     back_up: bool = False  # make a final backup before the termination continues
     conditions: tuple[str, ...] = ()
     name: str = ""  # of the row
-    # What an operator can do, safest first. The reason of a halt ends with all choices. The reason of a wait ends with the first
-    # choice only, which loses no write.
-    choices: tuple[str, ...] = ()
+    choices: tuple[str, ...] = ()  # what an operator can do, safest first; the reason does not repeat them
     marks_disk_replaced: bool = False  # first mark the disk as replaced
     report: ReportedState | None = None  # first write this report
     hook_to_extend: str = ""  # the name of a lifecycle hook
@@ -149,12 +145,14 @@ class Decision(NamedTuple):
     has_warning: bool = False  # the reason has a warning, so it is printed although the node is healthy
     has_advice: bool = False  # the reason of this wait names a command already
     hosts_to_keep: tuple[str, ...] = ()  # the ids of dead hosts whose termination hooks this cycle extends
-    heals_by_itself: bool = False  # this wait ends without an operator, as far as the facts show
+    heals_by_itself: bool = False  # zkboot would recover without the dead hosts, so it lets Auto Scaling take them
 
-    @property
-    def reason_without_choices(self) -> str:
-        """The reason without the choices that it repeats. What a cycle has appended after them stays."""
-        if not self.choices:
-            return self.reason
-        repeated = f" {'; '.join(self.choices)}" if self.action is Action.HALT else NEXT_STEP_PREFIX + self.choices[0]
-        return self.reason.replace(repeated, "", 1)
+
+def append_choices(message: str, choices: Sequence[str], is_halt: bool, one_a_line: bool = False) -> str:
+    """Return the message with the operator's choices, for printing. A wait has only one choice, which is its next step."""
+    if not choices:
+        return message
+    if not is_halt:
+        return f"{message}; next step: {choices[0]}"
+    listed = "".join(f"\n  - {choice}" for choice in choices) if one_a_line else f" {'; '.join(choices)}"
+    return f"{message}; an operator must choose:{listed}"

@@ -11,6 +11,7 @@ from zkboot.model import ClusterRecord, Observation, Report, ReportedState, Unkn
 from zkboot.operator.member_wakeup import wake_members
 from zkboot.operator.preconditions import CommandRefused
 from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.row_helpers import ADVICE_ON_MISSING_REPORT
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
 from zkboot.world import World
@@ -42,9 +43,8 @@ def wait_for_members_to_stop(
                 raise UnknownFact(f"it is unknown which members have stopped and reported: {missing.why}")
             assert record.intent is not None
             raise Halted(
-                f"{', '.join(missing)} did not stop and report. Start or reboot these instances and run the command again, or "
-                f"cancel it with `zkboot {record.intent.command} --abort` on any node; "
-                "see docs/halted.md#an-instance-does-not-report"
+                f"{', '.join(missing)} did not stop and report: {ADVICE_ON_MISSING_REPORT}, or "
+                f"cancel the command with `zkboot {record.intent.command} --abort` on any node"
             )
         poll_until_changed(
             world,

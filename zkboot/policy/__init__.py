@@ -16,7 +16,6 @@ from zkboot.policy.terms import (
     CONDITION_NO_QUORUM_SEEN,
     CONDITION_ONLY_FAILING_MEMBER,
     CONDITION_PREFIX_MAJORITY_LOST,
-    CONDITION_REPORTS_DUE,
     CONDITION_SERVER_NOT_SERVING,
     CONDITION_SERVER_STUCK,
     CONDITION_TREE_DIVERGED,
@@ -75,7 +74,6 @@ def conditions_to_time(view: ClusterView) -> tuple[str, ...]:
             CONDITION_TREE_DIVERGED,
             CONDITION_ONLY_FAILING_MEMBER,
             CONDITION_NO_QUORUM,
-            CONDITION_REPORTS_DUE,
             CONDITION_SERVER_NOT_SERVING,
             CONDITION_NO_QUORUM_SEEN,
         )
@@ -117,8 +115,7 @@ def _conditions_with_quorum(view: ClusterView) -> list[str]:
 def _conditions_without_quorum(view: ClusterView) -> list[str]:
     if view.record is None or view.group is None or isinstance(view.observation.reports, Unknown):
         return [CONDITION_NO_QUORUM, *_previous_conditions(view, CONDITION_PREFIX_MAJORITY_LOST)]
-    names = [CONDITION_NO_QUORUM] if view.record.intent else [CONDITION_NO_QUORUM, CONDITION_REPORTS_DUE]
-    return [*names, majority_lost_condition_name(view.record.revision)] if view.majority_is_lost else names
+    return [CONDITION_NO_QUORUM, *([majority_lost_condition_name(view.record.revision)] if view.majority_is_lost else [])]
 
 
 def _unlisted_instance_conditions(view: ClusterView) -> list[str]:

@@ -17,8 +17,8 @@ def halt_for_lost_record(view: ClusterView) -> Decision:
     if restore_command and len(list_former_cluster_traces(view)) == 1:
         return make_halt_decision(
             f"{problem}. This is expected in a new region, because zkboot never creates a cluster over existing data "
-            "(an empty cluster needs another backup.prefix). To continue from these backups:",
-            f"run {restore_command}",
+            "(an empty cluster needs another backup.prefix)",
+            f"to continue from these backups, run {restore_command}",
         )
     deleted = "If that cluster was deleted on purpose, delete the parameter too: a new, empty cluster then begins. Else the"
     opening = deleted if is_only_ssm_marker_left(view) else "The"
@@ -31,7 +31,7 @@ def halt_for_lost_record(view: ClusterView) -> Decision:
     restore_command = restore_command or "`zkboot restore --adopt-cluster-id` on one node: it continues from the newest backup"
     choices.append(f"if only backups are left, or this is a new region, run {restore_command}, {MAY_LOSE_WRITES}")
     return make_halt_decision(
-        f"{problem}. {opening} record is lost, and zkboot never creates a cluster over existing data. An operator must choose:",
+        f"{problem}. {opening} record is lost, and zkboot never creates a cluster over existing data",
         *choices,
     )
 

@@ -38,8 +38,7 @@ def halt_if_cluster_moved(view: ClusterView, decision: Decision) -> Decision:
         "`zkboot reseed` or `zkboot restore` goes on here all the same: two ensembles then have different data",
     )
     halted = make_halt_decision(
-        f"too few voters of cluster {view.observation.cluster} remain, and {view.observation.move_notice}. "
-        "An operator must choose:",
+        f"too few voters of cluster {view.observation.cluster} remain, and {view.observation.move_notice}",
         *choices,
     )
     return decision._replace(action=Action.HALT, reason=halted.reason, choices=halted.choices, lossless=False)

@@ -15,9 +15,7 @@ def divergence_warning(view: ClusterView) -> str:
         return (
             f"server {view.own_server_id} {view.observation.health.symptom}, and either may be right. "
             f"`zkboot restore --path / --before '1s ago' --dry-run` on {own_instance_id} compares it with the bucket. "
-            "If that lists znodes that no client has just written, this member is wrong. "
-            "Then replace it, which loses what only its tree has: "
-            f"`aws ec2 terminate-instances --instance-ids {own_instance_id}`"
+            "See docs/diverged-data.md#find-the-wrong-member"
         )
     if view.observation.disk.mismatch:
         return (

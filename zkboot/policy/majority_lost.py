@@ -336,7 +336,7 @@ def halt_with_recovery_choices(view: ClusterView) -> Decision:
     lacks_proof = view.observation.limits.require_lossless and recovery_may_lose_writes(view)
     cause = ", ensemble.require_lossless forbids a recovery that may lose writes" if lacks_proof else ""
     return make_halt_decision(
-        f"too few voters of cluster {view.observation.cluster} remain (lost: {lost}){cause}, and an operator must choose:",
+        f"too few voters of cluster {view.observation.cluster} remain (lost: {lost}){cause}",
         *list_recovery_choices(view),
     )
 

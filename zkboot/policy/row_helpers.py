@@ -6,7 +6,7 @@ from zkboot.policy.terms import CONDITION_SERVER_NOT_SERVING
 
 TERMINATING_REASON = "Auto Scaling is terminating this instance"
 LEAVE_COMMAND_REASON = "an operator takes out this instance"
-ADVICE_ON_MISSING_REPORT = "wait, or start or reboot the instance; see docs/halted.md#an-instance-does-not-report"
+ADVICE_ON_MISSING_REPORT = "see docs/halted.md#an-instance-does-not-report"
 MAY_LOSE_WRITES = "and may lose later writes"  # ends a choice that is not proved to be lossless
 WITHDRAW_SHUTDOWN_REPORT_REASON = (
     "this instance was shut down and runs again: it takes its last report back before it starts its server"
@@ -28,7 +28,7 @@ def termination_reason(view: ClusterView) -> str:
 
 
 def make_halt_decision(reason: str, *choices: str) -> Decision:
-    return Decision(0, Action.HALT, f"halted: {reason} {'; '.join(choices)}", choices=choices)
+    return Decision(0, Action.HALT, f"halted: {reason}", choices=choices)
 
 
 def condition_has_lasted(view: ClusterView, condition: str, seconds: float) -> bool:

@@ -172,7 +172,7 @@ def halt_for_stuck_sole_voter(view: ClusterView) -> Decision:
     disk = view.observation.disk
     return make_halt_decision(
         f"server {view.own_server_id} is stuck, and no other voter is known. It is not restarted, because its disk is "
-        f"{disk.state} ({disk.why}), and only its memory has all data. An operator must choose:",
+        f"{disk.state} ({disk.why}), and only its memory has all data",
         "`zkboot backups` shows how far the bucket reaches",
         "`zkboot restore --replace-live` continues from the bucket, and loses the writes that the bucket lacks",
     )

@@ -554,9 +554,8 @@ COMMON_RULES = {
     ),
     common_rules.track_wait_duration: "The node keeps track of how long it has been waiting.",
     operator_advice.add_operator_advice: (
-        "If a node waits for instances that are stopped or silent, it offers the operator steps, and those that lose nothing "
-        "come first. It offers a termination only for dead hosts that the nodes keep, and never for a seed. Any other wait that "
-        "lasts longer than `timing.start_limit` names a command that shows its cause."
+        "If a node waits for stopped instances, its next step is to start them. For dead hosts, it names their page. Any other "
+        "wait that lasts longer than `timing.start_limit` names a command that shows its cause."
     ),
     common_rules.extend_lifecycle_hook: (
         "A terminating instance extends its termination hook while it cannot leave yet. A new instance extends its launch hook "

@@ -10,8 +10,6 @@ from zkboot.model import majority_of as majority_of  # noqa: PLC0414
 # The names of the timed conditions. The node state stores since when each has held.
 CONDITION_NO_QUORUM = "no quorum"
 CONDITION_NO_QUORUM_SEEN = "no quorum seen to serve"  # there is no quorum, or the quorum is unknown
-# There is no quorum, the reports can be read, and no operator command is in progress. Only then do members renew their reports.
-CONDITION_REPORTS_DUE = "reports are due"
 CONDITION_PREFIX_MAJORITY_LOST = "too few voters"  # see `majority_lost_condition_name`
 CONDITION_AWAITING_SECOND_JOINER = "one claimant alone"
 CONDITION_SERVER_NOT_SERVING = "own server silent"  # the server runs but does not serve

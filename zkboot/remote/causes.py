@@ -1,13 +1,10 @@
 """Shortens a member's message to its cause, for one line of `zkboot status`. The member's log has the whole message.
 
-No decision depends on the result. A message in which no pattern is found is only cut. This module does no I/O.
+No decision depends on the result. A message in which no pattern is found stays whole. This module does no I/O.
 """
 
 import re
-import textwrap
 
-MAX_CAUSE_CHARACTERS = 220
-KEPT_END_CHARACTERS = 60  # the end of a message has its advice, or the server's last words
 # These parts change while the cause stays the same. Images up to 0.11.0 print a Python object with its address.
 NOISE_PATTERN = re.compile(
     r"^(\S+Z |zkboot: )?(waiting: )?(no quorum seen, and )?| \(for \d+ s\)$|<[^<>]* at 0x[0-9a-f]+>[,:]? ?"
@@ -25,13 +22,9 @@ CAUSE_BY_PATTERN = {
 
 
 def summarize_cause(message: str) -> str:
-    """Return the message with what is wrong at its beginning, in about 200 characters. A command in it is never cut."""
+    """Return the message with what is wrong at its beginning."""
     cause = NOISE_PATTERN.sub("", message)
     for pattern, template in CAUSE_BY_PATTERN.items():
         if match := re.search(pattern, cause):
-            cause = template.format_map(match.groupdict())
-            break
-    if len(cause) <= MAX_CAUSE_CHARACTERS or "`" in cause:
-        return cause
-    beginning = textwrap.shorten(cause, MAX_CAUSE_CHARACTERS - KEPT_END_CHARACTERS, placeholder=" …")
-    return f"{beginning} {cause[-KEPT_END_CHARACTERS:].partition(' ')[2]}"
+            return template.format_map(match.groupdict())
+    return cause

@@ -31,6 +31,7 @@ from zkboot.tls.tls_stages import STAGE_BY_TLS_SETTING
 MAX_METRICS_AGE_SECONDS = 180.0  # older metrics are not read, unless timing.recover_interval is longer than a minute
 FIRST_LOG_TIMEOUT_SECONDS = 600.0  # this long after its launch, an instance that reaches AWS has sent a log message
 CONSOLE_CHECK_DELAY_SECONDS = 60.0  # this long after its launch, the console of an instance without metrics is read
+FULL_DISK_PERCENT = 99.0  # a server stops a little below 100, because it reserves room for its log in advance
 ACTIVE_REFRESH_STATUSES = ("Pending", "InProgress", "Baking", "Cancelling", "RollbackInProgress")
 
 
@@ -81,7 +82,18 @@ class GroupInstance(NamedTuple):
     @property
     def may_serve(self) -> bool:
         """Whether no fact rules out that the server is part of a quorum."""
-        return not self.is_off and not self.is_dead and self.metrics.get("Quorum") != 0
+        return not self.is_off and not self.is_dead and not self.is_out_of_space and self.metrics.get("Quorum") != 0
+
+    @property
+    def disk_percent(self) -> float:
+        """How full the instance's fullest disk is; 0 if that is unknown. Any program on the instance can write metrics."""
+        percent = self.metrics.get("DiskUsed")
+        return percent if isinstance(percent, int | float) else 0.0
+
+    @property
+    def is_out_of_space(self) -> bool:
+        """Whether a disk is full, and the server does not serve. zkboot's cycle may then fail, so that `Quorum` is missing."""
+        return self.disk_percent >= FULL_DISK_PERCENT and not self.serves
 
     @property
     def may_vote(self) -> bool:

@@ -11,6 +11,7 @@ from typing import Any
 
 from zkboot.errors import EXIT_DONE, EXIT_HALTED, EXIT_WAITING, Halted, ZkbootError
 from zkboot.model import GenerationState, ReasonCode, failure_tolerance
+from zkboot.model.cycle import append_choices
 from zkboot.policy import connectivity
 from zkboot.remote import cluster_warnings, console, health_reasons, outage
 from zkboot.remote.causes import summarize_cause
@@ -40,10 +41,11 @@ FIXES_BY_LAUNCH_ERROR = {  # each key is a regular expression for AWS's message 
 
 
 class MemberHalted(Halted):
-    """A member has halted. The problem's text lists the `choices` in one line."""
+    """A member has halted for that `cause`. The problem's text adds the `choices` in one line."""
 
-    def __init__(self, problem: str, choices: tuple[str, ...]) -> None:
-        super().__init__(problem, "see docs/halted.md")
+    def __init__(self, cause: str, choices: tuple[str, ...]) -> None:
+        super().__init__(append_choices(cause, choices, is_halt=True), "see docs/halted.md")
+        self.cause = cause
         self.choices = choices
 
 

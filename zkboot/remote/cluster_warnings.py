@@ -1,4 +1,4 @@
-"""The faults of a cluster that may serve all the same: closed ports, gaps in DNS, notices, secrets and suspended processes.
+"""The faults of a cluster that may serve all the same: closed ports, DNS gaps, disks, notices, secrets, suspended processes.
 
 Any program on an instance can write metrics, so a field of an unexpected type is ignored. This module does no I/O.
 """
@@ -14,6 +14,9 @@ from zkboot.remote.causes import summarize_cause
 from zkboot.remote.cluster_facts import ClusterFacts, GroupInstance, SuspendedProcess
 from zkboot.tls.auth_problems import RESTART_ADVICE
 
+FILLING_DISK_PERCENT = 80.0  # the default of the alarm `disk-filling`
+FILLING_DISK_PAGE = "docs/alarms.md#disk-filling"
+SUSPENSION_PAGE = "docs/troubleshooting.md#auto-scaling-is-suspended"
 EFFECT_BY_SUSPENDED_PROCESS = {
     "Launch": "no instance is launched",
     "Terminate": "no instance is terminated",
@@ -66,6 +69,12 @@ def _describe_recent_crashes(facts: ClusterFacts) -> Iterator[str]:
             yield f"the server on {member.id} serves, but has just ended several times in a row"
 
 
+def describe_filling_disks(facts: ClusterFacts) -> list[str]:
+    """Return one sentence for all instances with a disk that fills, or none."""
+    filling = [f"{m.id} at {m.disk_percent:g} %" for m in facts.members if m.disk_percent > FILLING_DISK_PERCENT]
+    return [f"a disk is filling: {', '.join(filling)}; see {FILLING_DISK_PAGE}"] if filling else []
+
+
 def describe_notices(facts: ClusterFacts, degrading: bool) -> list[str]:
     return _merge_equal_texts(
         (member.id, str(text))
@@ -106,7 +115,10 @@ def _merge_equal_texts(texts: Iterable[tuple[str, str]]) -> list[str]:
 
 
 def describe_suspensions(processes: Iterable[SuspendedProcess]) -> Iterator[ZkbootError]:
-    """Yield one error for each group, with the command that resumes its processes."""
+    """Yield one error for each group.
+
+    The error has no command, because a resumed group terminates the instances that are stopped, or that are being adopted.
+    """
     by_group: dict[str, list[SuspendedProcess]] = {}
     for process in sorted(processes):
         by_group.setdefault(process.group, []).append(process)
@@ -114,9 +126,10 @@ def describe_suspensions(processes: Iterable[SuspendedProcess]) -> Iterator[Zkbo
         names = [process.name for process in suspended]
         effects = dict.fromkeys(effect for name, effect in EFFECT_BY_SUSPENDED_PROCESS.items() if name in names)
         subject = f"process {names[0]} is" if len(names) == 1 else f"processes {', '.join(names)} are"
-        problem = f"Auto Scaling's {subject} suspended" + (f" ({suspended[0].reason})" if suspended[0].reason else "")
-        command = f"aws autoscaling resume-processes --auto-scaling-group-name {group} --scaling-processes {' '.join(names)}"
+        problem = f"Auto Scaling's {subject} suspended in the group {group}" + (
+            f" ({suspended[0].reason})" if suspended[0].reason else ""
+        )
         yield ZkbootError(
             problem + (f", so {', and '.join(list(effects)[:2])}" if effects else ""),
-            f"unless you are adopting an ensemble or have stopped its instances, run `{command}`",
+            f"see {SUSPENSION_PAGE}",
         )

@@ -9,10 +9,11 @@ from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from zkboot.model import ReasonCode
-from zkboot.model.cycle import NEXT_STEP_PREFIX
 
-# Images up to 0.12.0 offer the termination of an instance in a wait's reason, even of the only instance with data.
-OLD_TERMINATION_ADVICE_PATTERN = re.compile(r"\. If (that instance is beyond help|an instance hangs)[^`]*`[^`]*`")
+# Images up to 0.13.0 have their steps in the reason's text too. A wait's step may be to reboot the quorum, or to terminate the
+# only instance with data, so it is never shown.
+OLD_WAIT_STEP_PATTERN = re.compile(r"\. If (that instance is beyond help|an instance hangs)[^`]*`[^`]*`|; next step: .*")
+OLD_HALT_CHOICES_PATTERN = re.compile(r"((\.|, and|:) [Aa]n operator must choose|\. To continue from these backups): .*")
 
 
 class UnhealthyReason(NamedTuple):
@@ -25,17 +26,14 @@ class UnhealthyReason(NamedTuple):
     heals_by_itself: bool = False
     keeps_hosts: bool = False
 
-    @property
-    def headline(self) -> str:
-        """The text without the step that it offers."""
-        return self.text_with_safe_step.partition(NEXT_STEP_PREFIX)[0]
-
-    @property
-    def text_with_safe_step(self) -> str:
-        return OLD_TERMINATION_ADVICE_PATTERN.sub("", self.text)
-
 
 def parse_reason_from_metrics(metrics: Mapping[str, Any]) -> UnhealthyReason:
+    reason = _parse_reason_fields(metrics)
+    text = OLD_WAIT_STEP_PATTERN.sub("", reason.text)
+    return reason._replace(text=OLD_HALT_CHOICES_PATTERN.sub("", text) if reason.choices else text)
+
+
+def _parse_reason_fields(metrics: Mapping[str, Any]) -> UnhealthyReason:
     text = str(metrics.get("Reason", ""))
     choices = metrics.get("Choices")
     if metrics.get("RecordUnknown") and not metrics.get("Code"):  # the only blocker that images up to 0.10.0 mark

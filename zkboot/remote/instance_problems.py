@@ -68,11 +68,11 @@ def _diagnose_instance(member: GroupInstance, facts: ClusterFacts) -> InstancePr
     if reason.code in BLOCKING_CODES:
         state_in_service = "serves, but zkboot on it is blocked" if member.serves else "does not serve"
         state = "cannot join" if member.is_launching else state_in_service
-        return InstanceProblem(member, state, summarize_cause(reason.detail or reason.headline), logs, serious=True)
+        return InstanceProblem(member, state, summarize_cause(reason.detail or reason.text), logs, serious=True)
     # A halt is shown with its choices.
     if not reason.text or member.metrics.get("Halted") or (member.serves and not member.is_launching):
         return None
-    return InstanceProblem(member, "", summarize_cause(reason.text_with_safe_step), logs, serious=False)
+    return InstanceProblem(member, "", summarize_cause(reason.text), logs, serious=False)
 
 
 def _diagnose_launch_without_metrics(member: GroupInstance, facts: ClusterFacts) -> InstanceProblem:

@@ -1,25 +1,31 @@
-"""What an operator must know while no quorum serves: who is missing, who has data, whether it heals, and the next step.
+"""What an operator must know while no quorum serves: who is missing, who has data, what prevents a recovery, and the next step.
 
-The members' policy decides whether the outage heals by itself, and what the next step is. This module only passes that on, adds
-what AWS knows about the instances, and does no I/O.
+No fact proves that an outage will end: a replacement may not reach AWS, and a termination may hang. So this module never promises
+a recovery, and never says to wait. Its steps take no instance down. It does no I/O.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from typing import NamedTuple
 
-from zkboot.model import GenerationState, Instance, ReportedState
-from zkboot.policy import dead_hosts
-from zkboot.policy.operator_advice import DEAD_HOSTS_PAGE, NO_QUORUM_PAGE
+from zkboot.model import GenerationState, ReportedState
+from zkboot.policy import connectivity
+from zkboot.policy.operator_advice import DEAD_HOSTS_PAGE, NO_QUORUM_PAGE, advise_start
 from zkboot.policy.ranking import candidates_on_disk, sort_newest_first
 from zkboot.policy.table import ROWS_BY_NUMBER
 from zkboot.policy.terms import lowest_possible_voter_count
+from zkboot.remote import cluster_warnings
 from zkboot.remote.causes import summarize_cause
 from zkboot.remote.cluster_facts import ClusterFacts, GroupInstance
-from zkboot.remote.current_metrics import Metrics
-from zkboot.remote.health_reasons import parse_reason_from_metrics
-from zkboot.text import format_duration
+from zkboot.remote.health_reasons import UnhealthyReason, parse_reason_from_metrics
 
-MAX_DEAD_HOSTS_REASON_CHARACTERS = 160
-SLOW_TERMINATION_SECONDS = 600.0  # a host that is still there this long after the end of its hook may stay for hours
+PROCESSES_THAT_REPLACE_DEAD_HOSTS = ("HealthCheck", "ReplaceUnhealthy", "Terminate", "Launch")
+
+
+class Outlook(NamedTuple):
+    """The answer to whether an outage heals by itself, and the operator's next step."""
+
+    answer: str
+    next_step: str
 
 
 def is_quorum_ruled_out(facts: ClusterFacts) -> bool:
@@ -78,24 +84,11 @@ def describe_outage(facts: ClusterFacts) -> list[str]:
     if any(member.metrics.get("Halted") for member in facts.members):
         return lines
     witness = _select_witness(facts)
-    witness_metrics = witness.metrics if witness else {}
-    reason = parse_reason_from_metrics(witness_metrics)
-    if witness and not reason.heals_by_itself:
-        has_dead_hosts = any(member.is_dead for member in facts.members)
-        cause = reason.headline.removesuffix(f"; see {DEAD_HOSTS_PAGE}").removesuffix(f"; see {NO_QUORUM_PAGE}")
-        lines.append(f"{witness.id} says: {_keep_last_clauses(cause) if has_dead_hosts else summarize_cause(cause)}")
-    concerns_hosts = DEAD_HOSTS_PAGE in reason.text or any(map(_is_unaccounted_for, facts.members))
-    page = DEAD_HOSTS_PAGE if concerns_hosts else NO_QUORUM_PAGE
-    # Without a word of a member that knows steps (images up to 0.12.0 do not), waiting may be wrong.
-    step = next(iter(reason.choices), "wait" if "HealsByItself" in witness_metrics else "not known")
-    return [*lines, f"heals by itself: {_describe_outlook(facts, witness_metrics)}", f"next step: {step}; see {page}"]
-
-
-def _keep_last_clauses(reason: str) -> str:
-    """Shorten a reason about dead hosts. Its beginning only says who is missing, and its end says what zkboot does about it."""
-    while len(reason) > MAX_DEAD_HOSTS_REASON_CHARACTERS and "; " in reason:
-        reason = reason.partition("; ")[2]
-    return reason
+    reason = parse_reason_from_metrics(witness.metrics if witness else {})
+    if witness:
+        lines.append(f"{witness.id} says: {summarize_cause(reason.text)}")
+    outlook = _find_obstacle_on_running_members(facts) or Outlook(_describe_outlook(facts, reason), _choose_next_step(facts))
+    return [*lines, f"heals by itself: {outlook.answer}", f"next step: {outlook.next_step}"]
 
 
 def _select_witness(facts: ClusterFacts) -> GroupInstance | None:
@@ -103,7 +96,7 @@ def _select_witness(facts: ClusterFacts) -> GroupInstance | None:
 
     def rank(member: GroupInstance) -> tuple[bool, bool, float]:
         reason = parse_reason_from_metrics(member.metrics)
-        has_verdict = bool(reason.choices) or reason.heals_by_itself or reason.keeps_hosts
+        has_verdict = reason.heals_by_itself or reason.keeps_hosts
         return has_verdict, not member.is_launching, member.metrics["Time"]
 
     generation_began_at = facts.record.origin.at if facts.record and facts.record.origin else 0.0
@@ -127,12 +120,11 @@ def _describe_missing_instances(facts: ClusterFacts) -> Iterator[str]:
     return (f"{label}: {', '.join(ids)}" for label, ids in ids_by_label.items() if ids)
 
 
-def _list_instances_with_data(facts: ClusterFacts) -> list[str]:
-    """Return the instances that report the cluster's data now, the newest data first."""
+def _list_instances_with_data(facts: ClusterFacts, members: Iterable[GroupInstance]) -> list[str]:
+    """Return those of the members whose last report has data that no later generation has replaced, the newest data first."""
     record = facts.record
-    if record is None:
-        return []
-    reports = (facts.reports[member.id] for member in facts.members if member.has_fresh_report)
+    assert record is not None
+    reports = (facts.reports[member.id] for member in members if member.id in facts.reports)
     copies = (
         (identity, copy)
         for report in reports
@@ -140,12 +132,7 @@ def _list_instances_with_data(facts: ClusterFacts) -> list[str]:
         for identity, copy in candidates_on_disk(report)
         if identity.cluster_id == record.cluster_id and identity.generation >= max(record.created, default=0)
     )
-    return [copy.instance_id for copy in sort_newest_first(copies, record, ())]
-
-
-def _has_reported_data(facts: ClusterFacts, member: GroupInstance) -> bool:
-    """Whether the member's last report has data, however old it is. A member that cannot reach S3 writes no newer one."""
-    return member.id in facts.reports and facts.reports[member.id].holds is ReportedState.DATA
+    return list(dict.fromkeys(copy.instance_id for copy in sort_newest_first(copies, record, ())))
 
 
 def _describe_data(facts: ClusterFacts) -> Iterator[str]:
@@ -155,37 +142,47 @@ def _describe_data(facts: ClusterFacts) -> Iterator[str]:
     caveat = "; the missing instances may have later writes" if is_incomplete else ""
     if record.state is not GenerationState.CREATED and any(m.id == record.seed and not m.is_dead for m in facts.members):
         yield f"seed of generation {record.generation}, do not terminate: {record.seed}"
-    elif holders := _list_instances_with_data(facts):
+    elif holders := _list_instances_with_data(facts, (member for member in facts.members if member.has_fresh_report)):
         yield f"has the data, do not terminate: {', '.join(holders)}{caveat}"
-    elif living := [member.id for member in facts.members if member.metrics and _has_reported_data(facts, member)]:
+    elif living := _list_instances_with_data(facts, (member for member in facts.members if member.metrics)):
+        # A member that cannot reach S3 writes no newer report.
         yield f"had the data at its last report, do not terminate: {', '.join(living)}{caveat}"
     elif is_incomplete:
         yield "has the data: not known; perhaps only the missing instances"
 
 
-def _describe_outlook(facts: ClusterFacts, witness_metrics: Metrics) -> str:
-    reason = parse_reason_from_metrics(witness_metrics)
+def _find_obstacle_on_running_members(facts: ClusterFacts) -> Outlook | None:
+    """Return the outlook if full disks or closed ports leave too few instances for a quorum, even if all others return."""
+    candidates = [member for member in facts.members if member.may_vote and not member.is_launching]
+    quorum_size = _count_voters(facts) // 2 + 1
+    with_space = [member.id for member in candidates if not member.is_out_of_space]
+    if len(with_space) < min(quorum_size, len(candidates)):
+        return Outlook("not while the disks are full", f"enlarge the full disks; see {cluster_warnings.FILLING_DISK_PAGE}")
+    connected = connectivity.count_fully_connected(with_space, cluster_warnings.find_broken_links(facts))
+    if connected < min(quorum_size, len(with_space)):
+        return Outlook("not while the ports are closed", f"open the members' ports; {connectivity.CLOSED_PORTS_ADVICE}")
+    return None
+
+
+def _describe_outlook(facts: ClusterFacts, reason: UnhealthyReason) -> str:
     if facts.pause:
-        return "not during the pause"
+        return "not during the pause, unless enough servers still run"
     if reason.keeps_hosts:
         return "not while zkboot keeps the dead hosts, unless enough of them return"
-    if not reason.heals_by_itself:
-        hangs = any(member.is_dead and member.state == "shutting-down" for member in facts.members)
-        return "not before the dead hosts have shut down, which can take hours" if hangs else "not known yet"
     if not any(member.is_dead for member in facts.members):
-        return "yes, the recovery is under way"
-    seconds = _estimate_recovery_seconds(facts, witness_metrics.get("TerminationTimeout"))
-    return "yes, once EC2 has terminated the dead hosts" if seconds is None else f"yes, in about {format_duration(seconds)}"
+        return "not known"
+    if any(process.name in PROCESSES_THAT_REPLACE_DEAD_HOSTS for process in facts.suspended_processes):
+        return "not known; a suspended process of Auto Scaling can keep the dead hosts from being replaced"
+    return "not known" + ("; zkboot tries a recovery once EC2 has terminated the dead hosts" if reason.heals_by_itself else "")
 
 
-def _estimate_recovery_seconds(facts: ClusterFacts, termination_timeout: object) -> float | None:
-    """Return None if the hook's timeout is unknown, or if the termination of the hosts takes longer than it should."""
-    if not isinstance(termination_timeout, int | float):
-        return None
-    hosts = [Instance(m.id, "", m.zone, m.state, m.lifecycle, unhealthy=True) for m in facts.members if m.is_dead]
-    terminations = (activity for activity in facts.activities if activity.description.startswith("Terminating"))
-    began = max((a.time for a in terminations if any(host.id in a.description for host in hosts)), default=facts.now)
-    is_late = facts.now - began > termination_timeout + SLOW_TERMINATION_SECONDS
-    if is_late and all(host.lifecycle != "InService" for host in hosts):
-        return None
-    return dead_hosts.estimate_recovery_seconds(hosts, termination_timeout, facts.now - began)
+def _choose_next_step(facts: ClusterFacts) -> str:
+    """Return the next step. The end of a pause gives the dead hosts up, so it is offered only if a quorum needs none of them."""
+    holders = _list_instances_with_data(facts, (member for member in facts.members if member.metrics))
+    if facts.pause and (not has_missing_members(facts) or 2 * len(holders) > _count_voters(facts)):
+        return "end the pause: `zkboot resume`"
+    if stopped := [member.id for member in facts.members if member.is_off]:
+        return advise_start(stopped)
+    if any(member.is_dead for member in facts.members):
+        return f"see {DEAD_HOSTS_PAGE}"
+    return f"see {DEAD_HOSTS_PAGE}#an-instance-hangs" if has_missing_members(facts) else f"see {NO_QUORUM_PAGE}"

@@ -24,7 +24,7 @@ STANDSTILL_SECONDS = 30.0  # a zkboot that has begun no cycle for so long writes
 
 def list_printed_texts(result: CycleResult) -> tuple[str, str]:
     """Return what the log says of that cycle, and what `plan` says of the same facts."""
-    return result.message, format_decision_multiline(result.decision)
+    return result.log_line, format_decision_multiline(result.decision)
 
 
 def find_restore_source(sim: Simulation, observation: Observation) -> str:

@@ -199,7 +199,7 @@ class Schedule:
                 if node.machine.host_failed and node.machine.state == "running":
                     self.sim.fleet.terminate(node.machine)
         for node in self.sim.living():
-            if node.machine.host_failed and any(f"shows no progress, reboot {node.id} once" in other.said for other in up):
+            if node.machine.host_failed and any(f"--instance {node.id}` shows the progress" in other.said for other in up):
                 self.sim.repair_host(node)
         for machine in list(self.sim.fleet.machines.values()):
             if machine.state == "shutting-down" and machine.ended == math.inf:

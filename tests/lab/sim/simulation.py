@@ -230,9 +230,9 @@ class Simulation(Scheduler):
         node.last, node.last_at = made, began
         self.cycle_ended(node, made)
         pause = PAUSES.get(made.decision.action, PAUSE_AFTER_CHANGE_SECONDS)
-        if made.message != node.said:
-            node.said, node.pause = made.message, pause
-            node.tell(f"[{made.decision.name}] {made.message}")
+        if made.log_line != node.said:
+            node.said, node.pause = made.log_line, pause
+            node.tell(f"[{made.decision.name}] {made.log_line}")
         elif pause < MAX_PAUSE_SECONDS and not self.script:
             pause = node.pause = min(node.pause * BACKOFF_FACTOR, MAX_PAUSE_SECONDS)
         self.wake_again(node, boots, pause)

@@ -76,7 +76,7 @@ def test_a_broken_request_costs_no_acknowledged_write(region: Region) -> None:
     def settled() -> bool:
         """The leader's restart has mended its tree, or it follows, and warns."""
         with suppress(KazooException, KazooTimeoutError, TimeoutError, AssertionError):
-            return has_it(leader) or (zk.leader() is not leader and bool(leader.said("terminate-instances")))
+            return has_it(leader) or (zk.leader() is not leader and bool(leader.said("find-the-wrong-member")))
         return False
 
     zk.wait_until(settled, "the wrong member does not lead", LONG_TIMEOUT_SECONDS)

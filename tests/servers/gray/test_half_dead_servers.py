@@ -116,7 +116,7 @@ def test_a_member_with_a_read_only_root_disk_asks_for_its_replacement(region: Re
 
 
 @pytest.mark.long
-def test_two_of_three_hang_and_the_successor_advises_a_reboot(region: Region, watched: AlarmWatcher) -> None:
+def test_two_of_three_hang_and_the_successor_names_the_page(region: Region, watched: AlarmWatcher) -> None:
     zk = watched.group(3, {"timing": {"start_limit": 20}})
     zk.wait_serving(3)
     hanging, new = zk.followers(), watch_launches(zk)
@@ -129,9 +129,9 @@ def test_two_of_three_hang_and_the_successor_advises_a_reboot(region: Region, wa
     zk.wait_until(lambda: region.lifecycle(first) == "Terminating:Wait", "Auto Scaling takes the first")
     region.autoscaling.complete("zk", "zkboot-terminate", first.instance_id, "CONTINUE")  # as its timeout does
     (successor,) = zk.wait_until(new, "one successor is launched")
-    wait_for_log_line(successor, f"`aws ec2 reboot-instances --instance-ids {second.instance_id}`", region, LONG_TIMEOUT_SECONDS)
+    wait_for_log_line(successor, f"no report comes from {second.instance_id};.*next step: .*docs/", region, LONG_TIMEOUT_SECONDS)
     assert region.lifecycle(second) == "InService" and read_row_name(successor) == "await_election"
-    assert "terminate-instances" not in successor.zkboot("plan").stdout
+    assert "aws ec2" not in successor.zkboot("plan").stdout
     region.terminate(second)  # the manual's last step, if the instance does not come back
     zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
     assert_generation_created(zk, 2)

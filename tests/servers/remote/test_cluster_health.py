@@ -207,10 +207,18 @@ def test_a_wait_gives_up_only_after_minutes_of_refused_launches(monkeypatch: pyt
 CHOICES = ["`zkboot reseed` on i-2 continues (a; b)", "`zkboot adopt` here adopts"]
 
 
-@pytest.mark.parametrize("more", [{"Code": "", "Choices": CHOICES}, {}], ids=["", "an old image"])
-def test_a_halt_is_a_list_of_commands_for_this_machine(more: dict[str, Any]) -> None:
-    reason = f"halted: {'one of:' if more else 'an operator must choose:'} {'; '.join(CHOICES)}"
-    shown = remote_status_output.format_status_text(cluster({}, ALONE, HALTS | {"Reason": reason} | more), HintRewriter("orders"))
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"Reason": "halted: the cause", "Code": "", "Choices": CHOICES},
+        {"Reason": f"halted: the cause, and an operator must choose: {'; '.join(CHOICES)}", "Code": "", "Choices": CHOICES},
+        {"Reason": f"halted: the cause. An operator must choose: {'; '.join(CHOICES)}"},
+    ],
+    ids=["", "0.13.0", "0.8.0"],
+)
+def test_a_halt_is_a_list_of_commands_for_this_machine(fields: dict[str, Any]) -> None:
+    shown = remote_status_output.format_status_text(cluster({}, ALONE, HALTS | fields), HintRewriter("orders"))
+    assert "halted: the cause; an operator must choose:\n" in shown and shown.count("`zkboot reseed") == 1
     assert "\n  - `zkboot reseed --cluster orders --instance i-2` on i-2 continues (a; b)\n" in shown
     assert "\n  - `zkboot adopt --cluster orders --instance i-3` here" in shown
 
@@ -240,11 +248,14 @@ def test_neither_a_voter_that_cannot_be_reached_nor_a_spare_may_fail() -> None:
 
 
 @pytest.mark.parametrize("desired", [3, 5])
-def test_a_suspended_process_is_named_with_its_command_instead_of_an_old_refusal(desired: int) -> None:
+def test_a_suspended_process_is_named_with_its_page_instead_of_an_old_refusal(desired: int) -> None:
     facts = WELL._replace(desired=desired, suspended_processes=GIVEN_UP, activities=(NO_CAPACITY,))
     shown = remote_status_output.format_status_text(facts)
-    assert shown.count("Launch is suspended (Administrative suspension)") == 1 and "tries again" not in shown
-    assert "`aws autoscaling resume-processes --auto-scaling-group-name zkboot-orders --scaling-processes Launch`" in shown
+    assert (
+        shown.count("Launch is suspended in the group zkboot-orders (Administrative suspension)") == 1
+        and "tries again" not in shown
+    )
+    assert "see docs/troubleshooting.md#auto-scaling-is-suspended" in shown and "resume-processes" not in shown
     assert [error.exit_code for error in cluster_health.find_rollout_blockers(facts)] == ([1] if desired == 5 else [])
 
 

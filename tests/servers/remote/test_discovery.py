@@ -52,13 +52,13 @@ def test_a_launch_that_aws_refuses_ends_the_wait(region: StackRegion, monkeypatc
     assert typed.code == 1 and "AWS refuses to launch an instance: " in typed.err and "capacity" in typed.err
 
 
-def test_suspended_launches_end_the_wait_with_the_command_that_resumes_them(region: StackRegion) -> None:
+def test_suspended_launches_end_the_wait_with_their_group(region: StackRegion) -> None:
     aws = discovery.build_aws_settings(None)
     group = discovery.find_auto_scaling_groups(aws, CLUSTER)[0][CLUSTER][0]["AutoScalingGroupName"]
     region.client("autoscaling").suspend_processes(AutoScalingGroupName=group, ScalingProcesses=["Launch"])
     typed = run_zkboot_cli("status", "--wait", "--timeout", "1m")
     region.client("autoscaling").resume_processes(AutoScalingGroupName=group, ScalingProcesses=["Launch"])
-    assert typed.code == 1 and f"resume-processes --auto-scaling-group-name {group} --scaling-processes Launch`" in typed.err
+    assert typed.code == 1 and f"Launch is suspended in the group {group}" in typed.err
 
 
 def test_a_confirmed_restore_is_under_way_until_it_writes_the_record_or_fails(region: StackRegion) -> None:

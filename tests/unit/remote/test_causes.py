@@ -6,7 +6,7 @@ from botocore.exceptions import ClientError, ConnectTimeoutError
 from zkboot.aws import operator_mode
 from zkboot.aws.session import translate_aws_errors
 from zkboot.errors import UnknownFact
-from zkboot.remote.causes import MAX_CAUSE_CHARACTERS, summarize_cause
+from zkboot.remote.causes import summarize_cause
 
 DENIED = ClientError({"Error": {"Code": "AccessDenied", "Message": f"User: arn:aws:sts::{'1' * 300} is not authorized"}}, "")
 NO_ROUTE = ConnectTimeoutError(endpoint_url="https://s3", error="(<AWSHTTPConnection(host='s3') at 0x7f6d379cafd0>, 'timed out')")
@@ -29,8 +29,6 @@ def test_a_failed_call_has_one_short_cause_in_every_message(action, error, begin
     assert cause.startswith(beginning) and action in cause and len(cause) <= 200 and "0x" not in cause
 
 
-def test_a_long_message_keeps_its_beginning_its_end_and_its_commands():
-    message = f"its server has ended: {'a warning | ' * 80}OutOfMemoryError"
-    cause = summarize_cause(message)
-    assert cause.startswith("its server has ended") and cause.endswith("OutOfMemoryError") and len(cause) <= MAX_CAUSE_CHARACTERS
-    assert "`zkboot reseed`" in summarize_cause(f"{message}; `zkboot reseed`; {message}")
+def test_a_long_message_keeps_the_cause_in_its_middle():
+    message = f"its server has ended: {'a warning | ' * 20}No space left on device{' | a warning' * 20}"
+    assert summarize_cause(message) == message

@@ -22,7 +22,7 @@ from zkboot.model import GenerationState, Report, ReportedState
 from zkboot.monitoring import metrics_collector
 from zkboot.policy.table import ROWS
 from zkboot.remote import cluster_facts, member_selection, recovery_facts, rollout_wait
-from zkboot.remote.cluster_facts import ClusterFacts, GroupInstance, ScalingActivity
+from zkboot.remote.cluster_facts import ClusterFacts, GroupInstance, SuspendedProcess
 from zkboot.settings.keys import Aws, Node, Settings
 
 NOW = 100_000
@@ -30,6 +30,7 @@ FOLLOWS = {"Quorum": 1, "Znodes": 5, "Decision": "healthy"}
 LEADS = FOLLOWS | {"Voters": 3, "Tolerance": 1}
 ALONE = {"Quorum": 0, "Decision": "wait", "Code": "", "Reason": "waiting: the cause"}
 HEALING = ALONE | {"HealsByItself": True, "TerminationTimeout": 900.0}
+FULL = {"Decision": "wait", "Code": "blocked", "Reason": "waiting: No space left on device", "DiskUsed": 100.0}
 UNHEALTHY = {"unhealthy": True}
 TERMINATING = UNHEALTHY | {"lifecycle": "Terminating:Wait"}
 
@@ -102,6 +103,8 @@ CASES = {
         "unknown",
         "no quorum, ?, ?",
     ),
+    "all disks are full": (gather({5: FULL}, {5: FULL}, {5: FULL}), "down", "not serving, not serving, not serving"),
+    "a full disk still serves": (gather({5: FOLLOWS | {"DiskUsed": 100.0}}), "unknown", "serves, no report, no report"),
     "a leader without followers": (gather({5: LEADS | {"Tolerance": -1}}), "unknown", "serves, no report, no report"),
     "between two crashes": (
         gather({5: LEADS}, {5: FOLLOWS}, {50: {"Code": "crash_loop"}, 5: FOLLOWS}),
@@ -117,65 +120,107 @@ def test_only_current_metrics_read_as_the_present(case: str) -> None:
     text = format_status_text(facts)
     assert text.splitlines()[-1].startswith(f"{health}: ") and ", ".join(parse_server_column(text).values()) == servers
     (document,) = parse_and_validate(format_status_json(facts), "overview")
-    in_json = {"leads": "leads", "serves": "serves", "no quorum": "silent"}
+    in_json = {"leads": "leads", "serves": "serves", "no quorum": "silent", "not serving": "silent"}
     assert [member["server"] for member in document["members"]] == list(map(in_json.get, servers.split(", ")))
     assert document["health"] == health
 
 
-def test_one_look_tells_who_is_dead_who_has_the_data_and_that_it_heals() -> None:
-    *_, dead, data, outlook, step, last = format_status_text(lose_two_hosts(HEALING)).splitlines()
+def test_one_look_tells_who_is_dead_who_has_the_data_and_where_to_go_on() -> None:
+    *_, dead, data, cause, outlook, step, last = format_status_text(lose_two_hosts(HEALING)).splitlines()
     assert dead.startswith("dead hosts") and dead.endswith(": i-1, i-2")
-    assert data.startswith("has the data, do not terminate: i-3;")
-    assert outlook.startswith("heals by itself: yes, in about 2") and step == "next step: wait; see docs/dead-hosts.md"
-    assert last == "down: 0 of 3 instances are known to serve"
-
-
-@pytest.mark.parametrize(
-    ("survivor", "hook_age", "outlook"),
-    [
-        (HEALING, 600, "yes, in about 9 min"),
-        (HEALING | {"TerminationTimeout": 3600}, 600, "yes, in about 54 min"),
-        (HEALING, 3600, "yes, once EC2 has terminated"),
-        (ALONE | {"HealsByItself": True}, 600, "yes, once EC2 has terminated"),
-        (ALONE | {"KeepsHosts": True}, 600, "not while zkboot keeps"),
-        (ALONE, 600, "not known"),
-    ],
-)
-def test_the_time_of_the_healing_is_given_only_if_it_is_known(survivor: dict[str, Any], hook_age: int, outlook: str) -> None:
-    termination = ScalingActivity("Terminating EC2 instance: i-2", "MidTerminatingLifecycleAction", "", NOW - hook_age)
-    facts = gather({}, {}, {10: survivor}, i1=TERMINATING, i2=TERMINATING)._replace(activities=(termination,))
-    assert f"\nheals by itself: {outlook}" in format_status_text(facts)
-    assert "\nheals by itself: not during the pause" in format_status_text(facts._replace(pause=PAUSE))
-
-
-def test_a_long_reason_keeps_its_end_and_a_hanging_termination_is_no_short_wait() -> None:
-    survivor = ALONE | {"Reason": f"waiting: {'who is missing; ' * 20}what zkboot does about it; see docs/dead-hosts.md"}
-    text = format_status_text(gather({}, {}, {10: survivor}, i1=TERMINATING | {"state": "shutting-down"}, i2=UNHEALTHY))
-    assert "; what zkboot does about it\n" in text and text.count("who is missing") < 10 and "can take hours" in text
-    assert "newest backup" not in text
+    assert data.startswith("has the data, do not terminate: i-3;") and cause == "i-3 says: the cause"
+    assert outlook == "heals by itself: not known; zkboot tries a recovery once EC2 has terminated the dead hosts"
+    assert (step, last) == ("next step: see docs/dead-hosts.md", "down: 0 of 3 instances are known to serve")
 
 
 PAUSE = Pause(NOW + 60, 60, "me")
+SUSPENDED = (SuspendedProcess("zkboot-orders", "ReplaceUnhealthy"),)
+
+
+def close_ports(*targets: str) -> Sent:
+    return {5: ALONE | {"ClosedPorts": {target: [3888] for target in targets}}}
+
+
+# The facts, and the beginnings of the answer to `heals by itself` and of the next step.
+OUTLOOKS = {
+    "an election": (gather({5: ALONE}, {5: ALONE}, {5: ALONE}), "not known", "see docs/troubleshooting.md#no-quorum"),
+    "two hang": (gather({120: LEADS}, {120: FOLLOWS}, {5: ALONE}), "not known", "see docs/dead-hosts.md#an-instance-hangs"),
+    "kept hosts": (lose_two_hosts(ALONE | {"KeepsHosts": True}), "not while zkboot keeps", "see docs/dead-hosts.md"),
+    "suspended": (lose_two_hosts(HEALING)._replace(suspended_processes=SUSPENDED), "not known; a suspended", "see docs/dead"),
+    "stopped": (gather({}, {}, {5: ALONE}, i1={"state": "stopped"}, i2=UNHEALTHY), "not known", "start the stopped i-1: `aws"),
+    "a pause": (gather({5: ALONE}, {5: ALONE}, {5: ALONE})._replace(pause=PAUSE), "not during", "end the pause: `zkboot resume`"),
+    "a pause keeps two dead hosts": (lose_two_hosts(ALONE)._replace(pause=PAUSE), "not during", "see docs/dead-hosts.md"),
+    "one of them is back": (
+        gather({}, {5: ALONE}, {5: ALONE}, i1=UNHEALTHY)._replace(pause=PAUSE),
+        "not during the pause",
+        "end the pause",
+    ),
+    "closed ports": (
+        gather(close_ports("i-2", "i-3"), close_ports("i-3"), {5: ALONE}),
+        "not while the ports are closed",
+        "open the members' ports; see docs/troubleshooting.md#members-cannot-connect",
+    ),
+    "one closed port": (gather(close_ports("i-2"), {5: ALONE}, {5: ALONE}), "not known", "see docs/"),
+    "full disks": (
+        gather({5: FULL}, {5: FULL}, {5: FULL}),
+        "not while the disks are full",
+        "enlarge the full disks; see docs/alarms.md#disk-filling",
+    ),
+    "two full disks": (gather({5: FULL}, {5: FULL}, {5: ALONE}), "not while the disks are full", "enlarge"),
+    "one full disk": (gather({5: FULL}, {5: ALONE}, {5: ALONE}), "not known", "see docs/"),
+}
+
+
+@pytest.mark.parametrize("case", OUTLOOKS)
+def test_the_outlook_names_what_prevents_a_recovery_and_promises_none(case: str) -> None:
+    facts, answer, next_step = OUTLOOKS[case]
+    *_, outlook, step, _ = format_status_text(facts).splitlines()
+    assert outlook.startswith(f"heals by itself: {answer}") and step.startswith(f"next step: {next_step}")
+
+
+def test_a_filling_disk_is_named_and_changes_no_exit_code() -> None:
+    facts = gather({5: LEADS | {"DiskUsed": 80.0}}, {5: FOLLOWS | {"DiskUsed": 85.2}}, {5: FOLLOWS | {"DiskUsed": "much"}})
+    warning = "WARNING: a disk is filling: i-2 at 85.2 %; see docs/alarms.md#disk-filling"
+    (document,) = parse_and_validate(format_status_json(facts), "overview")
+    assert warning in format_status_text(facts).splitlines()
+    assert (document["health"], [problem["error"] for problem in document["problems"]]) == ("healthy", [warning])
+
+
+@pytest.mark.parametrize("reported", ("3", ""), ids=("a fresh report", "an old report"))
+def test_data_of_a_replaced_generation_is_not_called_the_data(reported: str) -> None:
+    facts = gather({}, {}, {10: ALONE}, reported=reported, i1=TERMINATING, i2=UNHEALTHY)
+    assert facts.record
+    later = facts.record._replace(generation=IDENTITY.generation + 1, created=(*facts.record.created, IDENTITY.generation + 1))
+    assert "do not terminate: i-3" in format_status_text(facts)
+    assert "\nhas the data: not known" in format_status_text(facts._replace(record=later))
+
+
+def test_a_reason_is_shown_whole() -> None:
+    reason = f"paused until noon; then: {'who is missing; ' * 20}started server 3"
+    text = format_status_text(lose_two_hosts(ALONE | {"Reason": reason}))
+    assert f"\ni-3 says: {reason}\n" in text and "newest backup" not in text
+
+
 OLD_ADVICE = (
     "waiting: the cause. If that instance is beyond help, terminate it, which loses the writes that only it has: "
     "`aws ec2 terminate-instances --instance-ids i-3`"
 )
 
 
+REBOOT = "reboot i-1, i-2 once: `aws ec2 reboot-instances --instance-ids i-1 i-2`"
+
+
 @pytest.mark.parametrize(
-    ("survivor", "step"),
-    [
-        ({"Reason": "waiting: the cause; next step: reboot", "Choices": ["reboot", "terminate-instances"]}, "reboot"),
-        ({"Reason": OLD_ADVICE}, "not known"),
-    ],
-    ids=["", "0.12.0"],
+    "survivor",
+    [{"Reason": f"waiting: the cause; next step: {REBOOT}", "Choices": [REBOOT], "HealsByItself": False}, {"Reason": OLD_ADVICE}],
+    ids=["0.13.0", "0.12.0"],
 )
-def test_only_the_first_step_is_offered_and_never_a_termination(survivor: dict[str, Any], step: str) -> None:
+def test_the_step_of_an_older_member_is_never_repeated(survivor: dict[str, Any]) -> None:
     down = lose_two_hosts(ALONE | survivor)
-    seed_serves = gather({10: ALONE | survivor | {"Quorum": 1}}, {}, {5: LEADS})
+    cut_off = gather({5: LEADS}, {5: FOLLOWS}, {65: ALONE, 10: ALONE | survivor})
     for shown in (format_status_text, rollout_wait.describe_what_remains):
-        assert shown(down).count("next step: ") == 1 and f"next step: {step}; see docs/" in shown(down)
-        assert all("the cause" in text and "terminate-instances" not in text for text in (shown(down), shown(seed_serves)))
+        assert shown(down).count("next step: ") == 1 and "next step: see docs/dead-hosts.md" in shown(down)
+        assert all("the cause" in text and "aws ec2" not in text for text in (shown(down), shown(cut_off)))
 
 
 @pytest.mark.parametrize(("sent_since_start", "dead"), [({}, "i-2"), ({100: ALONE}, "i-1, i-2")])
