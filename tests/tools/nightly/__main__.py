@@ -23,19 +23,20 @@ from tests.tools.nightly.summary import make_table, write_junit
 from tests.tools.report import played
 
 ROOT = Path(__file__).parents[3]
+FORGETFUL_NETWORK = "ZKBOOT_LAB_IDLE_LIMIT=20"  # `make aws-check LAB=1` always has such a network
 # The quick ones come first. Most of them continue by themselves after a stop.
 RUNS = {
     "checkov": "make checkov",
-    "demo": "make demo",
+    "demo": f"make demo {FORGETFUL_NETWORK}",
     "lives": "make lives",
     "soak": 'make soak ARGS="--count 50000"',
-    "sequences": "make sequences COUNT=60 JOBS=3",
+    "sequences": f"make sequences COUNT=60 JOBS=3 {FORGETFUL_NETWORK}",
     "listed-guards": "make listed-guards",
-    "lab": "make lab",
-    "hardened": "make lab BASE=hardened",
-    "apps": "make apps",
+    "lab": f"make lab {FORGETFUL_NETWORK}",
+    "hardened": f"make lab BASE=hardened {FORGETFUL_NETWORK}",
+    "apps": f"make apps {FORGETFUL_NETWORK}",
     "aws-check": "make aws-check LAB=1",
-    "crash": "make crash ONCE=1",
+    "crash": f"make crash ONCE=1 {FORGETFUL_NETWORK}",
 }
 EXIT_FAILED, EXIT_LEFT = 1, 3
 
