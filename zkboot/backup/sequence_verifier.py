@@ -14,6 +14,7 @@ from zkboot.errors import DamagedData, IncompatibleSettings
 from zkboot.settings import sizing
 from zkboot.settings.loading import Settings
 from zkboot.zookeeper.data.folder_contents import detect_missing_log_end, is_next_zxid
+from zkboot.zookeeper.data.ttl_znodes import has_extended_types as has_extended_types  # noqa: PLC0414
 from zkboot.zookeeper.file_formats import data_files
 
 
@@ -181,13 +182,6 @@ class SequenceVerifier:
 def max_loadable_record_bytes(settings: Settings) -> int:
     """Return the longest payload of a log entry that this node's server loads."""
     return sizing.compute_max_record_bytes(settings.zookeeper.jute_maxbuffer)
-
-
-def has_extended_types(settings: Settings) -> bool:
-    """Whether this node's server supports znodes with a time to live. A line of zoo.cfg takes precedence over a JVM flag."""
-    name = "extendedTypesEnabled"
-    flags = dict(flag.removeprefix("-Dzookeeper.").partition("=")[::2] for flag in settings.zookeeper.jvm_flags)
-    return str(settings.zookeeper.extra.get(name, flags.get(name))).lower() == "true"
 
 
 def require_compatible_settings(manifest: Manifest, settings: Settings) -> None:

@@ -19,7 +19,7 @@ from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.model import ClusterIdentity, Configuration, Disk, DiskData, DiskState, QuarantineEntry
 from zkboot.settings import sizing
 from zkboot.zookeeper.config import dynamic_config, pending_config, zoo_cfg
-from zkboot.zookeeper.data import folder_contents, node_state_file, session_reset, startup_digest_check
+from zkboot.zookeeper.data import folder_contents, node_state_file, session_reset, startup_digest_check, ttl_znodes
 from zkboot.zookeeper.data.folder_contents import ACCEPTED_EPOCH_FILE, CURRENT_EPOCH_FILE
 from zkboot.zookeeper.data.generation_file import GenerationFile, SeedBuildJournal
 from zkboot.zookeeper.data.quarantine import Quarantine
@@ -324,9 +324,17 @@ class NodeDisk:
             zoo_cfg.write_zoo_cfg(self._conf_dir, text)
 
     def prepare_snapshots_for_start(self) -> folder_contents.FolderContents:
-        """Prepare the snapshots for a start, as `DataFolderReader.prepare_snapshots_for_start` describes."""
+        """Prepare the snapshots for a start, as `DataFolderReader.prepare_snapshots_for_start` describes.
+
+        Raises IncompatibleSettings if the server must not start with them.
+        """
+        self.require_settings_keep_znodes()
         with files.os_errors_as_unknown_fact():
             return self._contents_reader.prepare_snapshots_for_start()
+
+    def require_settings_keep_znodes(self) -> None:
+        with files.os_errors_as_unknown_fact():
+            ttl_znodes.require_ttl_support(self._settings, self._contents_reader)
 
     def _roll_back_unfinished_build(self) -> None:
         """Undo the changes of an unfinished build of a seed from the node's own data."""

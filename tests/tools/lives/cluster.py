@@ -20,7 +20,7 @@ from zkboot.backup.restore_source import parse_restore_source
 from zkboot.errors import UnknownFact
 from zkboot.record import store as records
 from zkboot.restore.node_backups import NodeBackups
-from zkboot.settings.keys import Aws, Backup, Settings
+from zkboot.settings.keys import Aws, Backup, Settings, Zookeeper
 from zkboot.stream.buckets import BackupBuckets
 from zkboot.stream.log_shipping import LEADER_INTERVAL_SECONDS, VoterStatus
 from zkboot.upkeep.node_facts import NodeFacts
@@ -43,7 +43,9 @@ class Cluster:
         self.buckets = [self.primary, copy] if copy else [self.primary]
         self.store: Any = ControlStore(clock)
         backup = Backup(prefix=BACKUPS_PREFIX, bucket=self.primary.name, copy_bucket=copy.name if copy else "")
-        self.settings = Settings(CLUSTER_NAME, Aws(bucket=self.primary.name), backup=backup._replace(drill_interval=3600))
+        zookeeper = Zookeeper(extra={"extendedTypesEnabled": True})  # the clients create znodes with a time to live
+        backup = backup._replace(drill_interval=3600)
+        self.settings = Settings(CLUSTER_NAME, Aws(bucket=self.primary.name), zookeeper=zookeeper, backup=backup)
         self.voters = model.Configuration(1, tuple(model.Server(n, f"127.0.0.{n}") for n in range(1, voter_count + 1)))
         self.scope = model.ClusterScope("account", name, "vpc", "group")
         self.record: model.ClusterRecord | None = None

@@ -105,7 +105,7 @@ def add_missing_acl_lists(
     """
     if not snapshot.paths_missing_acls:
         return
-    path = dict(data_files.list_data_files(snapshot_folder, data_files.SNAPSHOT_PREFIX))[snapshot.zxid]
+    path = data_files.find_snapshot_path(snapshot_folder, snapshot.zxid)
     acl_lists = _reconstruct_missing_acl_lists(snapshot, path, log_folder, max_record_bytes)
     table = _read_acl_table(path)
     # The table's count leaves out the open ACL.

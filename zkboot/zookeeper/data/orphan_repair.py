@@ -29,13 +29,9 @@ def remove_future_orphans(
 ) -> None:
     """Take the znodes that a replay would orphan out of a snapshot in a version-2 folder. Raises DamagedData, OSError."""
     if children := _find_children_of_recreated_parents(snapshot, snapshot_folder, log_folder, max_record_bytes):
-        path = _find_snapshot_path(snapshot, snapshot_folder)
+        path = data_files.find_snapshot_path(snapshot_folder, snapshot.zxid)
         if removals := list(_plan_removals(path, snapshot.zxid, children)):
             snapshot_editor.edit_snapshot(path, removals)
-
-
-def _find_snapshot_path(snapshot: data_files.SnapshotInfo, snapshot_folder: str) -> str:
-    return dict(data_files.list_data_files(snapshot_folder, data_files.SNAPSHOT_PREFIX))[snapshot.zxid]
 
 
 def _find_children_of_recreated_parents(
@@ -59,7 +55,7 @@ def _find_children_of_recreated_parents(
                 elif kind == CREATE and path.rpartition(b"/")[0] in deleted:
                     children.add(path)
             if last_zxid == sys.maxsize and len(deleted) + len(children) > MAX_PATHS_WITHOUT_END:
-                last_zxid = _find_newest_czxid(_find_snapshot_path(snapshot, snapshot_folder))
+                last_zxid = _find_newest_czxid(data_files.find_snapshot_path(snapshot_folder, snapshot.zxid))
             if block.last_zxid >= last_zxid:
                 break
     return children

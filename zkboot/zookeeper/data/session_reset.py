@@ -54,7 +54,7 @@ class SessionsAndCounters:
         self._extra_parents = extra_parents
         # The transactions that closed these sessions do not name their znodes.
         self._sessions_closed_without_paths: set[int] = set()
-        snapshot_path = dict(data_files.list_data_files(reader.snapshot_folder, data_files.SNAPSHOT_PREFIX))[snapshot_zxid]
+        snapshot_path = data_files.find_snapshot_path(reader.snapshot_folder, snapshot_zxid)
         with open(snapshot_path, "rb") as raw_file, data_files.open_decompressed(raw_file, snapshot_path) as file:
             self._load_snapshot(znode_tree.SnapshotScanner(file, snapshot_path))
         for block, _ in log_blocks.read_blocks_after(snapshot_zxid, reader.log_folder, reader.max_record_bytes):

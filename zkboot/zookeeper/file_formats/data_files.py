@@ -83,6 +83,7 @@ class SnapshotInfo(NamedTuple):
     largest_data_bytes: int = 0  # the largest data of any znode
     checksum: int = 0  # Adler32 of the content
     paths_missing_acls: tuple[str, ...] = ()  # the znodes whose ACL list is missing: see `acl_repair`
+    may_have_ttl_znodes: bool = False  # an owner begins with 0xff, as a time to live does
 
 
 class LogEntry(NamedTuple):
@@ -105,6 +106,13 @@ def list_data_files(folder: str, prefix: str) -> list[DataFile]:
     except FileNotFoundError:
         return []
     return sorted(DataFile(zxid, f"{folder}/{name}") for name in names if (zxid := zxid_from_file_name(name, prefix)) >= 0)
+
+
+def find_snapshot_path(folder: str, zxid: int) -> str:
+    """Return the path of the snapshot with this zxid in a version-2 folder, whatever its compression. Raises OSError."""
+    if (path := dict(list_data_files(folder, SNAPSHOT_PREFIX)).get(zxid)) is None:
+        raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT), f"{folder}/{SNAPSHOT_PREFIX}.{zxid:x}")
+    return path
 
 
 def zxid_from_file_name(name: str, prefix: str) -> int:
@@ -312,6 +320,7 @@ def verify_snapshot_stream(raw_file: BinaryIO, path: str, size: int, max_data_by
         summary.largest_data_bytes,
         summary.checksum,
         summary.paths_missing_acls,
+        summary.may_have_ttl_znodes,
     )
 
 

@@ -35,6 +35,8 @@ OPEN_ACL_ID = -1  # the id that needs no list of ACLs: everybody may do everythi
 ACL_ID_AND_STAT_BYTES = 8 + 60  # these follow a znode's data
 # A znode's data is followed by the id of its ACL list, its stat, and the length of the next znode's path.
 ZNODE_TRAILER_STRUCT = struct.Struct(">q60xi")
+OWNER_TRAILER_STRUCT = struct.Struct(">q44xq8xi")  # the same bytes, with the stat's ephemeral owner
+MIN_EXTENDED_OWNER = -(1 << 56)  # the owners from this one up to -1 begin with 0xff
 END_OF_TREE = b"/"  # stands in place of a path after the last znode
 SEAL_STRUCT = struct.Struct(">qi1s")
 DIGEST_STRUCT = struct.Struct(">qiq")
@@ -46,6 +48,7 @@ class ParseSummary(NamedTuple):
     largest_data_bytes: int  # the largest data of any znode: no server loads data above its limit
     digest: tuple[int, int, int] | None  # zxid, version and value of the tree's digest; None before ZooKeeper 3.6
     checksum: int  # Adler32 of the whole content
+    may_have_ttl_znodes: bool = False  # an owner begins with 0xff, as a time to live does
 
 
 def verify_and_yield_paths(file: BinaryIO, name: str) -> Generator[list[bytes], None, ParseSummary]:
@@ -64,7 +67,7 @@ def verify_and_yield_paths(file: BinaryIO, name: str) -> Generator[list[bytes], 
             reader.skip_bytes(INT.size)
             reader.skip_bytes(reader.read_length())
             reader.skip_bytes(reader.read_length())
-    longest, paths_missing_acls = yield from _parse_znode_tree(reader, known_acl_ids)
+    longest, paths_missing_acls, may_have_ttl = yield from _parse_znode_tree(reader, known_acl_ids)
     reader.read_and_verify_seal()
     digest = None
     remaining = reader.count_remaining_bytes(DIGEST_STRUCT.size + LAST_ZXID_STRUCT.size + 2 * SEAL_STRUCT.size)
@@ -78,23 +81,30 @@ def verify_and_yield_paths(file: BinaryIO, name: str) -> Generator[list[bytes], 
     if reader.count_remaining_bytes(1):
         raise reader.make_damage_error("more bytes after the snapshot's end")
     return ParseSummary(
-        tuple(path.decode(errors="replace") for path in paths_missing_acls), longest, digest, reader.checksum_so_far()
+        tuple(path.decode(errors="replace") for path in paths_missing_acls),
+        longest,
+        digest,
+        reader.checksum_so_far(),
+        may_have_ttl,
     )
 
 
-def _parse_znode_tree(reader: "ChunkedReader", known_acl_ids: set[int]) -> Generator[list[bytes], None, tuple[int, list[bytes]]]:
+def _parse_znode_tree(
+    reader: "ChunkedReader", known_acl_ids: set[int]
+) -> Generator[list[bytes], None, tuple[int, list[bytes], bool]]:
     """Yield the paths of all znodes in batches, from the root to the end of the tree.
 
-    Returns the size of the largest data, and the paths of the znodes whose ACL list is not in `known_acl_ids`. The inner loop
-    runs once for each znode, perhaps millions of times.
+    Returns the size of the largest data, the paths of the znodes whose ACL list is not in `known_acl_ids`, and whether a znode
+    may have a time to live. The inner loop runs once for each znode, perhaps millions of times.
     """
     if reader.read_int() != 0:
         raise reader.make_damage_error("the tree does not begin with its root")
     longest = -1
     path = b""
     paths_missing_acls: list[bytes] = []
+    may_have_ttl = False
     int_at = INT.unpack_from
-    trailer_at = ZNODE_TRAILER_STRUCT.unpack_from
+    trailer_at = OWNER_TRAILER_STRUCT.unpack_from
     end_marker_length = len(END_OF_TREE)
     length = 0
     while length != end_marker_length:
@@ -102,7 +112,8 @@ def _parse_znode_tree(reader: "ChunkedReader", known_acl_ids: set[int]) -> Gener
         # completely within the current chunk.
         previous_path = path
         path, size, trailer = reader.read_znode(length)
-        acl_id, length = ZNODE_TRAILER_STRUCT.unpack(trailer)
+        acl_id, owner, length = trailer_at(trailer)
+        may_have_ttl |= MIN_EXTENDED_OWNER <= owner < 0
         parent = _checked_parent_path(reader, path, previous_path)
         if acl_id not in known_acl_ids:
             paths_missing_acls.append(path)
@@ -117,7 +128,9 @@ def _parse_znode_tree(reader: "ChunkedReader", known_acl_ids: set[int]) -> Gener
                 if size < -1:
                     break
                 data_end = path_end + INT.size + size if size > 0 else path_end + INT.size
-                acl_id, next_length = trailer_at(data, data_end)
+                acl_id, owner, next_length = trailer_at(data, data_end)
+                if owner and MIN_EXTENDED_OWNER <= owner < 0:
+                    may_have_ttl = True
                 if size > longest:
                     longest = size
                 previous_path = path
@@ -136,7 +149,7 @@ def _parse_znode_tree(reader: "ChunkedReader", known_acl_ids: set[int]) -> Gener
             break
     if length != end_marker_length or reader.read_bytes(end_marker_length) != END_OF_TREE:
         raise reader.make_damage_error("neither a znode nor the end of the tree")
-    return longest, paths_missing_acls
+    return longest, paths_missing_acls, may_have_ttl
 
 
 def _checked_parent_path(reader: "ChunkedReader", path: bytes, previous_path: bytes) -> bytes:
