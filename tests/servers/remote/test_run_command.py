@@ -114,6 +114,12 @@ def test_a_released_image_gets_the_request_without_the_caller(ssm: Ssm) -> None:
     assert ssm.run() == (0, "done", "")
 
 
+def test_an_image_that_takes_no_requests_is_named_as_too_old(ssm: Ssm) -> None:
+    ssm.state = lambda level: ended(2, "zkboot: there is no command answer\n")
+    with pytest.raises(RequestUndeliverable, match="the image of i-1 is too old"):
+        ssm.run()
+
+
 def test_a_refusal_of_the_only_copy_has_done_nothing(ssm: Ssm) -> None:
     ssm.sends = ["ThrottlingException", "InvalidInstanceId"]
     with pytest.raises(RequestUndeliverable, match="30 minutes, or a reboot"):

@@ -1,0 +1,184 @@
+"""What `status --cluster` takes from AWS's answers and the members' log events, before it draws any conclusion."""
+
+import json
+from collections.abc import Iterator
+from typing import Any, cast
+
+import pytest
+
+from tests.lab.sample_cycle import RECORD
+from zkboot.aws.cloudwatch_logs import LogGroup, StoredLogEvent
+from zkboot.errors import UsageError
+from zkboot.model import GenerationState, RollingRestart
+from zkboot.remote import cluster_facts, cluster_warnings, member_selection, recovery_facts
+from zkboot.remote.cluster_facts import ClusterFacts, GroupInstance, InstanceRefresh, ScalingActivity, SuspendedProcess
+from zkboot.tls.auth_problems import RESTART_ADVICE
+
+NOW = 10_000.0
+SERVES = {"Quorum": 1, "Znodes": 5}
+CRASHES = {"Quorum": 1, "Reason": "the server ends at once", "Code": "crash_loop"}
+
+
+def event(stream: str, ago: float, message: str, ingested_ago: float | None = None) -> StoredLogEvent:
+    ingested_ms = None if ingested_ago is None else int((NOW - ingested_ago) * 1000)
+    return StoredLogEvent("id", stream, int((NOW - ago) * 1000), message, ingested_ms)
+
+
+def sent(ago: float, metrics: dict[str, Any], ingested_ago: float | None = None) -> StoredLogEvent:
+    return event("i-1/metrics", ago, json.dumps(metrics), ingested_ago)
+
+
+def instance(name: str = "i-1", **fields: Any) -> GroupInstance:
+    return GroupInstance(name, "a", "InService", state="running")._replace(**fields)
+
+
+def facts_after(*events: StoredLogEvent, interval: float = 60, **fields: Any) -> ClusterFacts:
+    return ClusterFacts("orders", NOW, 1, tuple(cluster_facts.add_metrics([instance(**fields)], events, NOW, interval)))
+
+
+def test_a_crash_loop_is_told_until_the_server_was_seen_serving_twice() -> None:
+    def faults(*events: StoredLogEvent) -> list[str]:
+        return cluster_warnings.describe_degrading_faults(facts_after(*events))
+
+    assert faults(sent(10, SERVES), sent(70, CRASHES)) == ["the server on i-1 serves, but has just ended several times in a row"]
+    assert faults(sent(130, CRASHES), sent(70, SERVES), sent(10, SERVES)) == []
+
+
+def test_the_reasons_of_a_stopped_instance_are_history() -> None:
+    assert [reason.code for reason in facts_after(sent(10, CRASHES)).members[0].reasons] == ["crash_loop"]
+    (stopped,) = facts_after(sent(10, CRASHES), state="stopped").members
+    assert (stopped.reasons, stopped.metrics, stopped.last_metrics_at) == ((), {}, NOW - 10)
+
+
+@pytest.mark.parametrize(
+    ("events", "interval", "is_current"),
+    [
+        ([sent(80, SERVES)], 60, True),
+        ([sent(200, SERVES)], 60, False),
+        ([sent(200, SERVES)], 300, True),
+        ([sent(500, SERVES)], 300, False),
+        ([sent(-600, SERVES, ingested_ago=200)], 60, False),
+        ([sent(200, SERVES, ingested_ago=5)], 60, False),
+        ([event("i-1/zookeeper", 5, json.dumps(SERVES)), event("i-1/metrics", 5, "[]"), event("i-1/metrics", 5, "{")], 60, False),
+    ],
+    ids=["fresh", "old", "sent seldom", "sent seldom and old", "its clock is ahead", "delivered late", "no metrics"],
+)
+def test_only_fresh_metrics_show_that_a_member_serves(events: list[StoredLogEvent], interval: float, is_current: bool) -> None:
+    (member,) = facts_after(*events, interval=interval).members
+    assert (member.serves, member.is_overdue) == (is_current, not is_current)
+
+
+def test_the_instances_of_both_groups_are_told_apart() -> None:
+    def group(name: str, version: str, **versions: str) -> dict[str, Any]:
+        place = {"AvailabilityZone": "a", "LifecycleState": "InService"}
+        instances = [
+            {"InstanceId": name, "LaunchTemplate": {"LaunchTemplateId": "lt-1", "Version": own}} | place
+            for name, own in versions.items()
+        ]
+        template = {"LaunchTemplateId": "lt-1", "Version": version}
+        return {"AutoScalingGroupName": name, "LaunchTemplate": template, "Instances": instances}
+
+    groups = [group("orders", "2", old="1", new="2"), group("orders.observers", "$Latest", watching="1")]
+    listed = [(member.id, member.outdated, member.may_vote) for member in cluster_facts.list_group_instances(groups)]
+    assert listed == [("old", True, True), ("new", False, True), ("watching", False, False)]
+
+
+def test_a_launch_is_timed_by_its_own_activity() -> None:
+    activities = tuple(
+        ScalingActivity(f"Launching {name}", "InProgress", "", NOW - ago) for name, ago in [("i-2", 5), ("i-1", 90)]
+    )
+    facts = ClusterFacts("orders", NOW, 2, (), activities=activities)
+    members = instance(lifecycle="Pending:Wait"), instance(), instance("i-3", lifecycle="Pending")
+    assert [facts.seconds_since_launch(member) for member in members] == [90, 0, 0]
+
+
+def test_each_group_gets_one_command_for_its_suspended_processes() -> None:
+    processes = [("a", "Terminate", ""), ("a", "Launch", "by an operator"), ("b", "AlarmNotification", "")]
+    first, second = cluster_warnings.describe_suspensions(SuspendedProcess(*process) for process in processes)
+    assert first.problem == (
+        "Auto Scaling's processes Launch, Terminate are suspended (by an operator), so no instance is launched, and no instance"
+        " is terminated"
+    )
+    assert first.next_step.endswith("--auto-scaling-group-name a --scaling-processes Launch Terminate`")
+    assert second.problem == "Auto Scaling's process AlarmNotification is suspended"
+
+
+STALE_USERS = {"Time": NOW, "AuthProblem": 1, "AuthError": f"the users have changed{RESTART_ADVICE}"}
+REFRESHING = {"refreshes": (InstanceRefresh("InProgress", 0, "", NOW),)}
+
+
+@pytest.mark.parametrize(
+    ("of_member", "of_cluster", "is_advised"),
+    [
+        ({}, {}, True),
+        ({"outdated": True}, {}, True),
+        ({}, REFRESHING, True),
+        ({"outdated": True}, REFRESHING, False),
+        ({"lifecycle": "Terminating:Wait"}, {}, False),
+        ({"metrics": STALE_USERS | {"RestartDue": 1}}, {}, False),
+        ({}, {"tls_stages_left": 1}, False),
+        ({}, {"record_written_at": NOW + 1}, False),
+        ({}, {"record": RECORD._replace(restart=RollingRestart(("i-1",)))}, False),
+        ({}, {"record": RECORD._replace(restart=RollingRestart(("i-2",)))}, True),
+    ],
+)
+def test_a_restart_for_stale_users_is_advised_unless_one_comes_anyway(
+    of_member: dict[str, Any], of_cluster: dict[str, Any], is_advised: bool
+) -> None:
+    facts = ClusterFacts("orders", NOW, 1, (instance(metrics=STALE_USERS)._replace(**of_member),), **of_cluster)
+    assert cluster_warnings.describe_auth_problems(facts) == ["on i-1, the users have changed" + RESTART_ADVICE * is_advised]
+
+
+def test_a_command_goes_to_the_most_suitable_voter() -> None:
+    best_first = [
+        instance("follows", metrics=SERVES),
+        instance("leads", metrics=SERVES | {"Tolerance": 1}),
+        instance("launching", metrics=SERVES, lifecycle="Pending:Wait"),
+        instance("waits", metrics={"Quorum": 0}),
+        instance("unhealthy", metrics=SERVES, unhealthy=True),
+        instance("silent"),
+        instance("overdue", is_overdue=True),
+        instance("stopped", state="stopped"),
+    ]
+    others = instance("observer", metrics=SERVES, observer=True), instance("leaves", metrics=SERVES, lifecycle="Terminating")
+    created = RECORD._replace(seed="waits", state=GenerationState.CREATED)
+    facts = ClusterFacts("orders", NOW, 3, (*others, *reversed(best_first)), created)
+    assert member_selection.rank_members_for_command(facts) == best_first
+    restoring = facts._replace(record=created._replace(state=GenerationState.RESTORING))
+    assert member_selection.rank_members_for_command(restoring)[0].id == "waits"
+
+
+@pytest.mark.parametrize("prefix", ["", "i-1", "i-3"])
+def test_a_prefix_must_name_exactly_one_instance(prefix: str) -> None:
+    facts = ClusterFacts("orders", NOW, 2, (instance("i-1a"), instance("i-1b")))
+    assert member_selection.find_member_by_id_prefix(facts, "i-1b").id == "i-1b"
+    with pytest.raises(UsageError, match="choose one of: i-1a, i-1b"):
+        member_selection.find_member_by_id_prefix(facts, prefix)
+
+
+class Events(list[StoredLogEvent]):
+    def read_events(self, since_ms: int, _until_ms: None, stream_prefix: str, **_filter: str) -> Iterator[StoredLogEvent]:
+        return (stored for stored in self if stored.timestamp_ms >= since_ms and stored.stream.startswith(stream_prefix))
+
+
+CONFIRMED = "confirmed: zkboot restore --replace-live"
+REQUEST = "i-1/zkboot-request-a"
+
+
+@pytest.mark.parametrize(
+    ("events", "record_age", "expected"),
+    [
+        ([event(REQUEST, 60, CONFIRMED), event(REQUEST, 30, "verifying the backup")], 9000, ["restore on i-1"]),
+        ([event(REQUEST, 60, CONFIRMED), event(REQUEST, 30, "zkboot: the backup is damaged")], 9000, []),
+        ([event(REQUEST, 60, CONFIRMED)], 30, []),
+        ([event(REQUEST, 700, CONFIRMED)], 9000, []),
+        ([event(REQUEST, 60, "confirmed: zkboot restore --path /a")], 9000, []),
+        ([event("i-9/zkboot-request-a", 60, CONFIRMED), event("i-1/zookeeper", 60, CONFIRMED)], 9000, []),
+    ],
+    ids=["under way", "failed", "in the record", "killed long ago", "replaces nothing", "not a member's request"],
+)
+def test_a_confirmed_restore_counts_until_it_fails_or_reaches_the_record(
+    events: list[StoredLogEvent], record_age: float, expected: list[str]
+) -> None:
+    logs = cast(LogGroup, Events(events))
+    assert list(recovery_facts.find_commands_in_preparation(logs, {"i-1"}, NOW - record_age, NOW)) == expected
