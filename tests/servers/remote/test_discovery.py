@@ -10,8 +10,8 @@ import pytest
 from tests.lab.laptop import CLUSTER, LOG_GROUP, StackRegion, open_stack_region, run_zkboot_cli
 from tests.lab.region import BUCKET
 from tests.lab.schema import parse_and_validate
-from zkboot.aws.cloudwatch_logs import LogGroup
-from zkboot.remote import cluster_facts, discovery, recovery_facts, rollout_wait
+from zkboot.aws.cloudwatch_logs import LogGroup, StoredLogEvent
+from zkboot.remote import cluster_facts, console, discovery, recovery_facts, rollout_wait
 from zkboot.remote.request import Request
 
 
@@ -130,3 +130,35 @@ def test_an_image_is_named_with_its_versions(region: StackRegion) -> None:
         discovery.build_aws_settings(None), {image, "ami-foreign"}, cluster_facts.BestEffortCalls(strict=True)
     )
     assert named == {image: f"0.8.0 (ZooKeeper 3.9.7, Java 21, {image})", "ami-foreign": "ami-foreign"}
+
+
+@pytest.mark.slow
+def test_only_a_long_launch_without_any_log_message_is_called_silent(
+    region: StackRegion, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    now, ages = time.time(), {"i-silent": 900, "i-logs": 900, "i-young": 30, "i-reports": 900}
+    launching = [
+        cluster_facts.GroupInstance(name, "a", "Pending:Wait", metrics={"Time": now, "Quorum": 0} if name == "i-reports" else {})
+        for name in ages
+    ]
+    launches = tuple(
+        cluster_facts.ScalingActivity(f"Launching {name}", "InProgress", "", now - age) for name, age in ages.items()
+    )
+    monkeypatch.setattr(cluster_facts, "_load_living_instances", lambda *_: launching)
+    monkeypatch.setattr(cluster_facts, "_fetch_activities_newest_first", lambda *_: launches)
+    monkeypatch.setattr(console, "summarize_console", lambda _, instance: "its console")
+    # The emulator ignores the prefix of a stream's name.
+    logged = StoredLogEvent("1", "i-logs/zkboot-recover", int((now - 800) * 1000), "waiting")
+    monkeypatch.setattr(
+        LogGroup,
+        "read_events",
+        lambda _, since, __, prefix, **___: [logged] * (prefix == "i-logs" and since <= logged.timestamp_ms),
+    )
+    facts = cluster_facts.gather_cluster_facts(discovery.load_cluster_settings(CLUSTER, None, {}))
+    assert facts.instances_without_logs == ("i-silent",)
+    assert {member.id for member in facts.members if member.console_summary} == {"i-silent", "i-logs"}
+
+
+def test_a_cleanup_without_a_dns_name_needs_no_route_53(region: StackRegion) -> None:
+    with region.deny("route53:*"):
+        assert "there is nothing to delete" in run_zkboot_cli("cleanup", "--dry-run", cluster="gone").out

@@ -30,10 +30,10 @@ from tests.tools.report.played import Results
 JUDGES = {"unit": "thread", "sim": "greenlet", "servers/tls": "thread", "servers/remote": "thread", "servers/migrate": "thread"}
 # The quick tests that reach the code that alarms and advises. Some of them start ZooKeeper.
 ADVICE_JUDGES = {
-    "unit/backup unit/cli unit/migrate unit/monitoring unit/remote unit/stream unit/tls": "thread",
+    "unit/cli unit/migrate unit/monitoring unit/remote unit/backup/test_backup_age_file.py servers/migrate servers/remote"
+    " servers/tls/test_secrets.py servers/test_adoption_checks_on_servers.py servers/test_log_search.py"
+    " servers/test_prometheus.py servers/test_quick_check_on_servers.py": "thread",
     "sim/test_adopt.py sim/test_closed_ports.py sim/test_offered_steps.py sim/test_status_truth.py": "greenlet",
-    "servers/remote servers/migrate servers/test_adoption_checks_on_servers.py servers/test_log_search.py": "thread",
-    "servers/test_logs_ship.py servers/test_prometheus.py servers/test_quick_check_on_servers.py": "thread",
 }
 # These play thousands of schedules. They would take most of the time of the tracing, and are too dear to judge a mutant.
 LEFT_OUT = (

@@ -2,13 +2,14 @@
 
 import json
 from collections.abc import Iterator
+from contextlib import nullcontext
 from typing import Any, cast
 
 import pytest
 
 from tests.lab.sample_cycle import RECORD
 from zkboot.aws.cloudwatch_logs import LogGroup, StoredLogEvent
-from zkboot.errors import UsageError
+from zkboot.errors import EXIT_USAGE, EXIT_WAITING, UnknownFact, UsageError
 from zkboot.model import GenerationState, RollingRestart
 from zkboot.remote import cluster_facts, cluster_warnings, member_selection, recovery_facts
 from zkboot.remote.cluster_facts import ClusterFacts, GroupInstance, InstanceRefresh, ScalingActivity, SuspendedProcess
@@ -182,3 +183,14 @@ def test_a_confirmed_restore_counts_until_it_fails_or_reaches_the_record(
 ) -> None:
     logs = cast(LogGroup, Events(events))
     assert list(recovery_facts.find_commands_in_preparation(logs, {"i-1"}, NOW - record_age, NOW)) == expected
+
+
+@pytest.mark.parametrize("strict", [True, False])
+@pytest.mark.parametrize("is_permanent", [True, False])
+def test_a_failed_call_is_named_and_only_a_lasting_refusal_ends_a_strict_command(strict: bool, is_permanent: bool) -> None:
+    best_effort, ends_command = cluster_facts.BestEffortCalls(strict), strict and is_permanent
+    error = UnknownFact("no answer")
+    error.exit_code = EXIT_USAGE if is_permanent else EXIT_WAITING
+    with pytest.raises(UnknownFact) if ends_command else nullcontext(), best_effort():
+        raise error
+    assert best_effort.failures == ([] if ends_command else ["no answer"])
