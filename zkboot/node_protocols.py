@@ -181,6 +181,9 @@ class DiskApi(Protocol):
         stays. `znode_count` is the size of the leader's tree; with 0, the size of this node's own snapshot counts.
         """
 
+    def require_settings_keep_znodes(self) -> None:
+        """Raise IncompatibleSettings if a server with this node's settings would delete znodes of this disk as the leader."""
+
     def record_promise(self) -> None:
         """Record on the root disk that this node has promised to keep its server stopped (an `empty` report)."""
 

@@ -278,6 +278,7 @@ def format_property_value(value: object) -> str:
 # Notes in the documentation about some properties that are passed on.
 DOCUMENTATION_NOTES: Mapping[str, str] = {
     "admin.enableServer": "default: false, because /commands/system_properties shows all users of the machine the super digest",
+    "authProvider.*": "if you remove a provider, the znodes stay, but the ACLs of its scheme admit no client",
     "connectToLearnerMasterLimit": "default: 10 ticks, because initLimit grows with the data; only from `[zookeeper.extra]`",
     "leader.maxTimeToWaitForEpoch": "default: 2000 ms, because initLimit grows with the data",
     "tcpKeepAlive": "default: true, because a security group forgets an idle connection to the election port",
@@ -285,9 +286,19 @@ DOCUMENTATION_NOTES: Mapping[str, str] = {
         f"default: 500 ms with `timing.silence_limit`, unless you set {MIN_NOTIFICATION_INTERVAL_PROPERTY}"
     ),
     "digest.enabled": "with false, zkboot also writes serializeLastProcessedZxid.enabled=false, so that you can change it back",
-    "emulate353TTLNodes": "server ids must then stay below 128 (`ensemble.id_offset`)",
-    "extendedTypesEnabled": "server ids must then stay below 255 (`ensemble.id_offset`)",
+    "emulate353TTLNodes": (
+        "server ids must then stay below 128 (`ensemble.id_offset`). If you remove it, the next leader deletes the znodes with a"
+        " TTL that ZooKeeper 3.5.3 has created"
+    ),
+    "extendedTypesEnabled": (
+        "server ids must then stay below 255 (`ensemble.id_offset`). A leader without it deletes all znodes with a TTL, so zkboot"
+        " lets no server without it start or join with such znodes. Create them only while every member has it"
+    ),
     "observerMasterPort": "only from `[zookeeper.extra]`; the Terraform module opens it between members",
+    "znode.container.maxNeverUsedIntervalMs": (
+        'only as "-DNAME=..." in `zookeeper.jvm_flags`. The leader then deletes each container of that age that never had a'
+        " child, also the containers that exist already"
+    ),
 }
 
 
