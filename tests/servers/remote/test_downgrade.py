@@ -15,7 +15,7 @@ from tests.lab.programs import run_program
 from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, assert_generation_created, assert_no_write_lost, replace_all_machines
 from tests.lab.settings import LONG_TIMEOUTS, deep_merge
 
-FORMER_RELEASE = "fbde43ab"  # 0.12.0
+FORMER_RELEASE = "cc744a75"  # 0.13.0
 STEPS = (CHECKOUT / "docs/operations.md").read_text().partition("\n## Go back to the former release\n")[2].partition("\n## ")[0]
 SETTINGS = deep_merge(LONG_TIMEOUTS, {"aws": {"log_group": laptop.LOG_GROUP}})
 
