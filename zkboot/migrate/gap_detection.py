@@ -19,6 +19,7 @@ from zkboot.zookeeper.file_formats.transactions import SET_DATA, ZnodeChange, de
 from zkboot.zxids import counter_of, epoch_of, make_zxid
 
 INITIAL_ZXIDS = (1, make_zxid(1, 1))  # the first zxid of a single server, and of an ensemble
+MAX_NAMED_LOGS = 5
 
 
 def describe_last_transaction(folders: ImportFolders) -> str:
@@ -27,6 +28,17 @@ def describe_last_transaction(folders: ImportFolders) -> str:
         if record := _read_last_record(log.path):
             return f"the last transaction in the logs is {_format_zxid_and_time(record)}"
     return "there is no transaction log"
+
+
+def describe_unused_logs(folders: ImportFolders) -> Iterator[str]:
+    """Yield a warning if the operator has given logs that the import does not read."""
+    if folders.unused_logs:
+        named = ", ".join(map(repr, folders.unused_logs[-MAX_NAMED_LOGS:]))
+        more = f" and {len(folders.unused_logs) - MAX_NAMED_LOGS} more" if folders.unused_logs[MAX_NAMED_LOGS:] else ""
+        yield (
+            f"these transaction logs were not used: {named}{more}. If the server wrote them last, put them beside its other logs,"
+            f" uncompressed and with their names log.ZXID. {folders.log_dir_advice}"
+        )
 
 
 def require_logs_from_first_zxid(folders: ImportFolders) -> None:

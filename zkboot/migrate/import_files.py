@@ -4,6 +4,8 @@ The named files are only read. A tar archive may come from anywhere, so nothing 
 with ZooKeeper's names are taken, without their folders. Exhibitor stores each log as a separate object, mostly compressed:
 `exhibitor-<host>-<number>-<number>`. Such a log gets its name back from its first transaction.
 
+A file that begins like a log with a transaction is never passed over in silence, unless the newest snapshots make it needless.
+
 ZooKeeper purges nothing by default, and pads each log to 64 MiB. So only the files that a purge would keep are extracted, and
 their zeros take no room.
 """
@@ -12,11 +14,12 @@ import glob
 import gzip
 import io
 import os
+import re
 import struct
 import tarfile
 import zlib
-from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from contextlib import contextmanager, suppress
 from typing import BinaryIO, NamedTuple, cast
 
 from zkboot import files
@@ -31,6 +34,7 @@ from zkboot.zookeeper.data.folder_contents import CURRENT_EPOCH_FILE
 from zkboot.zookeeper.file_formats import data_files, snappy, snapshot_parser, znode_tree
 
 EXHIBITOR_LOG_PREFIX = "exhibitor-"
+STORED_LOG_PATTERN = re.compile(rf"{EXHIBITOR_LOG_PREFIX}.*-\d+-\d+|log\.[0-9a-f]+\.(bz2|xz|zst|zip)")
 GZIP_MAGIC = b"\x1f\x8b"
 # The key is a file's first bytes.
 UNSUPPORTED_FORMATS_BY_MAGIC = {
@@ -42,10 +46,12 @@ UNSUPPORTED_FORMATS_BY_MAGIC = {
 USED_SNAPSHOTS = 3  # as many as ZooKeeper's own purge keeps: the newest may be damaged
 SEAL_END = b"\x00\x00\x00\x01/"  # the last bytes of a finished snapshot without compression
 # A member that runs the command for an operator's machine accepts neither a folder nor --set.
-REPACK_ADVICE = "unpack it yourself, and pack one server's data folder with `tar czf`. On an instance, you can name that folder"
+REPACK_ADVICE = "unpack it yourself, and pack one server's data folder version-2 with `tar czhf`. On an instance, name the folder"
+FOLLOW_LINKS_ADVICE = "pack with `tar czhf`, which follows links"
 LARGER_DISK_ADVICE = (
     "run the command on an instance, without --cluster, and add --set node.state_dir=FOLDER with a folder on a larger disk"
 )
+HEAD_BYTES = 4096  # enough for the first transaction of a log, also with gzip
 MAX_TAR_MEMBERS = 100_000
 MAX_TAR_HEADER_BYTES = 4 << 20  # the most that tarfile may read at once; an archive's header can claim any size
 FIRST_ZXID_STRUCT = struct.Struct(
@@ -57,17 +63,22 @@ class ImportFolders(NamedTuple):
     """The folders with the snapshots and with the logs to import.
 
     `is_single_snapshot` is True if the operator named one snapshot file, without logs. `is_extracted` is True if the operator
-    named any file, and no folder.
+    named any file, and no folder. `unused_logs` has the paths of logs in other folders or with other names.
     """
 
     snapshot_dir: str
     log_dir: str
     is_single_snapshot: bool = False
     is_extracted: bool = False
+    unused_logs: tuple[str, ...] = ()
 
     @property
     def log_dir_advice(self) -> str:
-        way = "put that folder into the tarball too" if self.is_extracted else "name it with --data-log-dir"
+        way = (
+            f"put that folder into the tarball too, and {FOLLOW_LINKS_ADVICE}"
+            if self.is_extracted
+            else "name it with --data-log-dir"
+        )
         return f"If the server has a dataLogDir, {way}"
 
     @property
@@ -94,8 +105,14 @@ def locate_or_extract_files(path: str, log_dir: str | None, work_dir: str) -> Im
             return extract_files(path, file, log_dir, work_dir)
     files.make_folder(work_dir)
     snapshot_dir = _resolve_version_2_dir(path)
-    found_log_dir = _extract_exhibitor_logs(snapshot_dir, _resolve_version_2_dir(log_dir or path), work_dir)
-    return _require_data(path, log_dir, _correct_swapped_folders(ImportFolders(snapshot_dir, found_log_dir)))
+    given_log_dir = _resolve_version_2_dir(log_dir or path)
+    if logs := _extract_exhibitor_logs(snapshot_dir, given_log_dir, work_dir):
+        folders = ImportFolders(snapshot_dir, work_dir)
+    else:
+        folders = _correct_swapped_folders(ImportFolders(snapshot_dir, given_log_dir))
+        logs = [f"{folders.log_dir}/{name}" for name in list_data_file_names(folders.log_dir, data_files.LOG_PREFIX)]
+    unused_logs = _find_other_logs({path, log_dir or path}, [*logs, *glob.glob(f"{glob.escape(work_dir)}/*")])
+    return _require_data(path, log_dir, folders._replace(unused_logs=unused_logs))
 
 
 def extract_files(path: str, file: BinaryIO, log_dir: str | None, work_dir: str) -> ImportFolders:
@@ -105,7 +122,7 @@ def extract_files(path: str, file: BinaryIO, log_dir: str | None, work_dir: str)
             f"{path} is not a folder, so --data-log-dir has no use: nothing was done", "put the dataLogDir into the tarball too"
         )
     files.make_folder(work_dir)
-    return _require_data(path, None, ImportFolders(work_dir, work_dir, _extract_file(path, file, work_dir), is_extracted=True))
+    return _require_data(path, None, _extract_file(path, file, work_dir))
 
 
 def list_used_logs(folders: ImportFolders) -> list[str]:
@@ -125,7 +142,9 @@ def copy_log(path: str, folder: str) -> str:
 def _require_data(path: str, log_dir: str | None, folders: ImportFolders) -> ImportFolders:
     logs = list_data_file_names(folders.log_dir, data_files.LOG_PREFIX)
     if not logs and not list_data_file_names(folders.snapshot_dir, data_files.SNAPSHOT_PREFIX):
-        example = next((f"such as {os.path.dirname(name)}" for name in _find_nested_data_dirs(path)), "or a tarball of it")
+        tarball = f"or a tarball of it. If that folder is a link, {FOLLOW_LINKS_ADVICE}"
+        examples = (f"such as {os.path.dirname(name)}" for name in _find_nested_data_dirs(path))
+        example = next(examples, tarball if folders.is_extracted else "or a tarball of it")
         raise ZkbootError(f"{path} holds no snapshot and no transaction log of ZooKeeper:", f"name a server's dataDir, {example}")
     if not logs and log_dir is not None:
         raise ZkbootError(f"{log_dir} holds no transaction log, so nothing was done:", "name the server's dataLogDir")
@@ -188,17 +207,49 @@ def _select_used_files(names: Iterable[str], finished_snapshots: Iterable[str]) 
     return used | {log.path for log in logs_replayed_after(oldest_zxid, logs)}
 
 
-def _extract_exhibitor_logs(snapshot_dir: str, source: str, folder: str) -> str:
-    """Extract Exhibitor's logs from `source` into `folder`, if there are any. Return the folder that then has the logs."""
-    log_names = {}
+def _extract_exhibitor_logs(snapshot_dir: str, source: str, folder: str) -> list[str]:
+    """If `source` has Exhibitor's objects, extract them into `folder`, with the server's own logs beside them.
+
+    Returns the paths of the logs that were considered. A server's own log takes the place of Exhibitor's earlier copy of it.
+    """
+    own_logs = {f"{source}/{name}": name for name in list_data_file_names(source, data_files.LOG_PREFIX)}
+    stored_logs = {}
     for path in (f"{source}/{name}" for name in files.list_folder(source) if name.startswith(EXHIBITOR_LOG_PREFIX)):
         with open(path, "rb") as file, _open_content(path, file) as (_, head):
-            log_names[path] = _derive_log_name(head)
-    used = _select_used_files(log_names.values(), _list_finished_snapshots(snapshot_dir))
-    for path in (path for path, name in log_names.items() if name in used):
+            if head.startswith(data_files.LOG_MAGIC_AND_VERSION) and _derive_log_name(head) not in own_logs.values():
+                stored_logs[path] = _derive_log_name(head)
+    if not stored_logs:
+        return []
+    used = _select_used_files([*stored_logs.values(), *own_logs.values()], _list_finished_snapshots(snapshot_dir))
+    for path in (path for path, name in stored_logs.items() if name in used):
         with open(path, "rb") as file:
             _extract_file(path, file, folder)
-    return folder if log_names else source
+    for path in (path for path, name in own_logs.items() if name in used):
+        copy_log(path, folder)
+    return [*stored_logs, *own_logs]
+
+
+def _find_other_logs(folders: Iterable[str], known_logs: Iterable[str]) -> tuple[str, ...]:
+    """Return the logs in these folders, up to three levels down, that are none of `known_logs`."""
+    known = set(map(os.path.realpath, known_logs))
+    found = {}
+    for path in (path for folder in folders for depth in range(1, 5) for path in glob.glob(glob.escape(folder) + "/*" * depth)):
+        if os.path.isfile(path) and os.path.realpath(path) not in known:
+            with suppress(PermissionError), open(path, "rb") as file:
+                if _looks_like_log(os.path.basename(path), file):
+                    found[os.path.realpath(path)] = os.path.normpath(path)
+    return tuple(sorted(found.values()))
+
+
+def _looks_like_log(name: str, file: BinaryIO) -> bool:
+    """Whether the file begins with a transaction, with or without gzip. Otherwise its name decides."""
+    head = file.read(HEAD_BYTES)
+    if head.startswith(GZIP_MAGIC):
+        with suppress(zlib.error):
+            head = zlib.decompressobj(wbits=zlib.MAX_WBITS + 16).decompress(head, HEAD_BYTES)
+    if head.startswith(data_files.LOG_MAGIC_AND_VERSION):
+        return bool(_derive_log_name(head[: FIRST_ZXID_STRUCT.size]))
+    return bool(STORED_LOG_PATTERN.fullmatch(name))
 
 
 # --- single files and archives
@@ -233,8 +284,8 @@ def _show_position(label: str, file: BinaryIO, size: int) -> Iterator[Callable[[
         yield show
 
 
-def _extract_file(path: str, file: BinaryIO, folder: str) -> bool:
-    """Write the snapshots and logs of a file into `folder`, and return whether the file is a single snapshot.
+def _extract_file(path: str, file: BinaryIO, folder: str) -> ImportFolders:
+    """Write the snapshots and logs of a file into `folder`.
 
     The file is a snapshot, a log, or a tar of them, and may be compressed with gzip.
     """
@@ -242,21 +293,21 @@ def _extract_file(path: str, file: BinaryIO, folder: str) -> bool:
     file.seek(0)
     with _open_content(path, file) as (stream, head):
         is_snapshot = head.startswith((snapshot_parser.MAGIC_AND_VERSION, snappy.MAGIC))
-        used = None
+        selection = None
         if not is_snapshot and not head.startswith(data_files.LOG_MAGIC_AND_VERSION):
             with _show_position(f"listing {os.path.basename(path)}", file, size) as show_progress:
-                used = _list_used_tar_members(path, stream, show_progress)
+                selection = _select_tar_members(path, _list_tar_files(path, stream, show_progress))
         with _show_position(f"reading {os.path.basename(path)}", file, size) as show_progress:
             target = _ExtractionFolder(path, folder, show_progress)
-            if used is not None:
-                _extract_tar(path, stream, used, target)
+            if selection is not None:
+                _extract_tar(path, stream, selection.names_by_source, target)
             elif is_snapshot:
                 target.require_space_for_stream(stream, copies=3)  # a scratch server gets a copy, and writes a new snapshot
                 target.write_file(_derive_snapshot_name(path, stream, head.startswith(snappy.MAGIC)), stream)
             elif log_name := _derive_log_name(head):
                 target.require_space_for_stream(stream)
                 target.write_file(log_name, stream)
-    return is_snapshot
+    return ImportFolders(folder, folder, is_snapshot, is_extracted=True, unused_logs=selection.unused_logs if selection else ())
 
 
 def _derive_log_name(head: bytes) -> str:
@@ -277,32 +328,84 @@ def _derive_snapshot_name(path: str, stream: BinaryIO, is_snappy: bool) -> str:
     return f"{data_files.SNAPSHOT_PREFIX}.{zxid:x}{'.snappy' if is_snappy else ''}"
 
 
-def _list_used_tar_members(path: str, stream: BinaryIO, show_progress: Callable[[], None]) -> set[str]:
-    """Return the names of the files to extract. A tar has no index and no order, so all of it is read."""
-    names = []
-    finished_snapshots = []
-    for name, size, content in _iter_tar_members(path, stream):
-        names.append(name)
-        if name.startswith(data_files.SNAPSHOT_PREFIX) and size > len(SEAL_END):
-            content.seek(size - len(SEAL_END))
-            if name.endswith((".gz", ".snappy")) or content.read(len(SEAL_END)) == SEAL_END:
-                finished_snapshots.append(name)
+class _TarFile(NamedTuple):
+    """A file in a tar. tar stores the content once: each further mention of the same file is a hard link to `source`."""
+
+    folder: str
+    name: str
+    source: str
+    is_log: bool  # by its content
+    is_finished_snapshot: bool
+
+
+class _TarSelection(NamedTuple):
+    names_by_source: dict[str, str]  # the name to extract, by the member that has the content
+    unused_logs: tuple[str, ...]
+
+
+def _is_extracted_name(name: str) -> bool:
+    return is_data_file_path(f"version-2/{name}") or name in (CURRENT_EPOCH_FILE, datadir_export.INVENTORY_FILE)
+
+
+def _list_tar_files(path: str, stream: BinaryIO, show_progress: Callable[[], None]) -> list[_TarFile]:
+    """Return the files with ZooKeeper's names, and all logs. A tar has no index and no order, so all of it is read."""
+    found: dict[str, _TarFile] = {}
+    for tar, member in _iter_tar_members(path, stream):
+        folder, name = os.path.split(member.name)
+        if member.isreg():
+            content = cast(BinaryIO, tar.extractfile(member))
+            is_log, is_finished = False, False
+            if not name.startswith(data_files.SNAPSHOT_PREFIX):
+                is_log = _looks_like_log(name, content)
+            elif _is_extracted_name(name) and member.size > len(SEAL_END):
+                content.seek(member.size - len(SEAL_END))
+                is_finished = name.endswith((".gz", ".snappy")) or content.read(len(SEAL_END)) == SEAL_END
+            if is_log or _is_extracted_name(name):
+                found[member.name] = _TarFile(folder, name, member.name, is_log, is_finished)
+        elif member.islnk() and member.linkname in found:
+            found[member.name] = found[member.linkname]._replace(folder=folder, name=name)
+        elif _is_extracted_name(name) and not member.isdir():
+            raise ZkbootError(f"{path}: {member.name!r} is a link or a device, not a file: nothing was done", FOLLOW_LINKS_ADVICE)
         show_progress()
-    return _select_used_files(names, finished_snapshots)
+    return list(found.values())
 
 
-def _extract_tar(path: str, stream: BinaryIO, used: set[str], target: "_ExtractionFolder") -> None:
-    for name, size, content in _iter_tar_members(path, stream):
-        if name in used:
+def _select_tar_members(path: str, tar_files: Collection[_TarFile]) -> _TarSelection:
+    """Take each kind of file from one folder. Raises ZkbootError if that folder is not clear."""
+    files_by_kind: dict[str, list[_TarFile]] = {}
+    for file in (file for file in tar_files if _is_extracted_name(file.name)):
+        files_by_kind.setdefault(file.name.partition(".")[0], []).append(file)
+    snapshot_folders = {file.folder for file in files_by_kind.get(data_files.SNAPSHOT_PREFIX, ())}
+    chosen: list[_TarFile] = []
+    for kind, of_kind in files_by_kind.items():
+        # A server reads no copy such as version-2.old. With a dataLogDir, it reads no log that was left in its dataDir.
+        read = [file for file in of_kind if os.path.basename(file.folder) == "version-2"]
+        apart = [file for file in read if kind == data_files.LOG_PREFIX and file.folder not in snapshot_folders]
+        first, *others = apart or read or of_kind
+        chosen += [file for file in (first, *others) if file.folder == first.folder]
+        sources = {file.source for file in chosen}
+        if other := next((file for file in others if file.source not in sources), None):
+            raise ZkbootError(
+                f"{path} holds data of several servers, in {first.folder!r} and {other.folder!r}: nothing was done", REPACK_ADVICE
+            )
+    used = _select_used_files([file.name for file in chosen], [file.name for file in chosen if file.is_finished_snapshot])
+    sources = {file.source for file in chosen}
+    return _TarSelection(
+        {file.source: file.name for file in chosen if file.name in used},
+        tuple(sorted(os.path.join(file.folder, file.name) for file in tar_files if file.is_log and file.source not in sources)),
+    )
+
+
+def _extract_tar(path: str, stream: BinaryIO, names_by_source: Mapping[str, str], target: "_ExtractionFolder") -> None:
+    for tar, member in _iter_tar_members(path, stream):
+        if member.isreg() and (name := names_by_source.get(member.name)):
             if not name.startswith(data_files.LOG_PREFIX):  # the size of a log includes its zeros
-                target.require_space(size)
-            target.write_file(name, content)
+                target.require_space(member.size)
+            target.write_file(name, cast(BinaryIO, tar.extractfile(member)))
         target.show_progress()
 
 
-def _iter_tar_members(path: str, stream: BinaryIO) -> Iterator[tuple[str, int, BinaryIO]]:
-    """Yield the name, the size and the content of each file of ZooKeeper in a tar."""
-    folders: dict[str, str] = {}  # the folder in the tar for each kind of file
+def _iter_tar_members(path: str, stream: BinaryIO) -> Iterator[tuple[tarfile.TarFile, tarfile.TarInfo]]:
     stream.seek(0)
     with tarfile.open(fileobj=cast(BinaryIO, _SizeLimitedReader(path, stream)), mode="r:") as tar:
         count = 0
@@ -314,21 +417,7 @@ def _iter_tar_members(path: str, stream: BinaryIO) -> Iterator[tuple[str, int, B
                     f"{path} holds more than {MAX_TAR_MEMBERS} files: nothing was done",
                     f"pack only the {USED_SNAPSHOTS} newest snapshots, and the logs from the last one before them on",
                 )
-            folder, name = os.path.split(member.name)
-            if (
-                not (is_data_file_path(f"version-2/{name}") or name in (CURRENT_EPOCH_FILE, datadir_export.INVENTORY_FILE))
-                or member.isdir()
-            ):
-                continue
-            if not member.isreg():
-                raise ZkbootError(
-                    f"{path}: {member.name!r} is a link or a device, not a file: nothing was done. Make a tarball of the files"
-                )
-            if folders.setdefault(name.partition(".")[0], folder) != folder:
-                raise ZkbootError(
-                    f"{path} holds data of several servers, one of them in {folder!r}: nothing was done", REPACK_ADVICE
-                )
-            yield name, member.size, cast(BinaryIO, tar.extractfile(member))
+            yield tar, member
 
 
 class _SizeLimitedReader:

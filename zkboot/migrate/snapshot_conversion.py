@@ -73,6 +73,7 @@ def convert_to_snapshot(
             if request.log_dir is None and not folders.is_single_snapshot and not error.next_step:
                 advice += f". {folders.log_dir_advice}"
             raise DamagedData(f"{problem}; {last_transaction}. Nothing was done", advice) from None
+        warnings += gap_detection.describe_unused_logs(folders)
         log(f"{request.path} {'may be incomplete' if warnings else 'shows no sign of a missing file'}; {last_transaction}")
         requirements = required_settings.find_data_requirements(_iter_znodes(new_snapshot), settings, sasl_users)
         for warning in (*warnings, *requirements.warnings):

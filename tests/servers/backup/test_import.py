@@ -2,6 +2,7 @@
 
 import random
 import re
+import shutil
 import struct
 import subprocess
 import urllib.request
@@ -105,8 +106,10 @@ def expect_restored(place: BackupNode, manifest: Manifest, folder: Path) -> None
 
 def test_an_archive_becomes_a_backup_from_which_a_cluster_goes_on(place: BackupNode, present: Path, tmp_path: Path) -> None:
     archive = tmp_path / "zk-20261223.tar.gz"
-    subprocess.run(["tar", "czf", archive, "-C", present.parent, "data"], check=True)
+    shutil.copy(next(present.glob("version-2/log.*")), tmp_path / "log.saved")
+    subprocess.run(["tar", "czhf", archive, present / "version-2", "-C", tmp_path, "log.saved"], check=True)
     expect_restored(place, imported(place, archive), tmp_path / "other")
+    assert any("WARNING: these transaction logs were not used: 'log.saved'." in said for said in place.said)
     assert any(re.search(r"the last transaction in the logs is 0x\w+ of \d{4}-", said) for said in place.said)
 
 

@@ -2,6 +2,7 @@
 
 import gzip
 import io
+import lzma
 import os
 import random
 import re
@@ -126,6 +127,49 @@ def test_exhibitors_logs_get_their_names_back(data: Path, tmp_path: Path) -> Non
     (stored / "exhibitor-host_a-71234-2").write_bytes(LOG_HEADER + bytes(100))
     (stored / "snapshot.5").write_bytes(content(data, "snapshot.5"))
     assert find(stored) == (import_files.ImportFolders(str(stored), str(tmp_path / "unpacked")), ["log.4", "log.9"])
+
+
+def test_a_servers_own_logs_continue_exhibitors(data: Path, tmp_path: Path) -> None:
+    folder = data / "version-2"
+    (folder / "exhibitor-zk1-71234-0").write_bytes(gzip.compress(content(data, "log.4")))
+    (folder / "exhibitor-zk1-71234-1").write_bytes(LOG_HEADER + pack_log_entry(9) + bytes(100))
+    (folder / "log.4").unlink()
+    own_logs = [write_log(folder, [9, 10]), write_log(folder, [11])]
+    found, names = find(data)
+    assert names == ["log.4", "log.9", "log.b"] and found.unused_logs == (f"{folder}/exhibitor-zk1-71234-1",)
+    assert all(Path(found.log_dir, log.name).read_bytes() == log.read_bytes() for log in own_logs)
+
+
+LATER_LOG = LOG_HEADER + pack_log_entry(9) + bytes(100)
+
+
+@pytest.mark.parametrize(
+    ("name", "stored", "is_log"),
+    [
+        ("version-2/log.9.gz", gzip.compress(LATER_LOG), True),
+        ("version-2/log.9.xz", lzma.compress(LATER_LOG), True),
+        ("version-2/log.9 (1)", LATER_LOG, True),
+        ("version-2.old/log.9", LATER_LOG, True),
+        ("log.9", LATER_LOG, True),
+        ("stored/exhibitor-zk1-71234-0", gzip.compress(LATER_LOG), True),
+        ("stored/exhibitor-zk1-71234-0", b"<Error>AccessDenied</Error>", True),
+        ("logs/log.1", b"INFO the server has started", False),
+        ("version-2/log.9.bak", LOG_HEADER + bytes(100), False),
+    ],
+    ids=lambda value: value if isinstance(value, str) else "",
+)
+def test_each_log_that_is_not_used_is_named(data: Path, tmp_path: Path, name: str, stored: bytes, is_log: bool) -> None:
+    (data / name).parent.mkdir(exist_ok=True)
+    (data / name).write_bytes(stored)
+    assert find(data)[0].unused_logs == (f"{data}/{name}",) * is_log
+    found, names = find(Path(shutil.make_archive(f"{tmp_path}/old", "gztar", tmp_path, "data")))
+    assert found.unused_logs == (f"data/{name}",) * is_log and names == ["currentEpoch", "log.4", "snapshot.5"]
+
+
+def test_the_logs_of_the_folder_that_is_not_read_are_named(data: Path, tmp_path: Path) -> None:
+    later_log = write_log(data / "logs/version-2", [9])
+    assert find(data)[0].unused_logs == (str(later_log),)
+    assert find(data, data / "logs")[0].unused_logs == (f"{data}/version-2/log.4",)
 
 
 @pytest.mark.parametrize(
