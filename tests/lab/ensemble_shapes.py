@@ -13,16 +13,16 @@ DYNAMIC_LINES = "reconfigEnabled=true\nstandaloneEnabled=false\n4lw.commands.whi
 
 
 class Shape(NamedTuple):
-    """How three servers are set up.
+    """How the servers are set up.
 
     A server's line may have its `{address}`, its host `{name}`, the address of its `{second}` network interface, the `{public}`
-    address that the network translates, and its `{position}`, which is 0, 1 or 2.
+    address that the network translates, and its `{position}`, which begins at 0.
     """
 
     line: str = "{address}:2888:3888"
     own_line: str = ""  # a server's line in its own file, if that is different
     last_line: str = ""  # the last server's line in all files, if that is different
-    ids: tuple[int, int, int] = (1, 2, 3)
+    ids: tuple[int, ...] = (1, 2, 3)
     properties: str = PORT_LINE
     client_port: int = 2181
     layout: Layout = TARBALL
@@ -113,7 +113,7 @@ def derive_addresses(address: str, position: int) -> dict[str, object]:
 def write_files(shape: Shape, root: Path, addresses: Sequence[str], position: int) -> None:
     """Write one server's configuration, and its machine's file `hosts`."""
     values = [derive_addresses(address, index) for index, address in enumerate(addresses)]
-    lines = [shape.line, shape.line, shape.last_line or shape.line]
+    lines = [*[shape.line] * (len(addresses) - 1), shape.last_line or shape.line]
     lines[position] = shape.own_line or lines[position]
     members = "".join(f"server.{n}={line.format(**value)}\n" for n, line, value in zip(shape.ids, lines, values, strict=True))
     if shape.dynamic_file:

@@ -7,7 +7,7 @@ Each server must be able to receive a configuration from the others, and to lead
 import os
 import shlex
 import socket
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
 from zkboot import files
@@ -17,7 +17,7 @@ from zkboot.migrate import former_server, former_settings, server_lines, start_c
 from zkboot.migrate.former_server import FormerServer
 from zkboot.migrate.former_settings import SettingsComparison
 from zkboot.migrate.required_settings import effective_server_properties
-from zkboot.migrate.server_lines import RESTART_ALL, USE_IMPORT, EnsembleSurvey
+from zkboot.migrate.server_lines import CHECK_ALL_FIRST, RESTART_ALL, USE_IMPORT, EnsembleSurvey, ServerList
 from zkboot.model import Configuration, Mode
 from zkboot.operator.preconditions import CommandRefused
 from zkboot.settings.keys import EXTRA_PROPERTIES_KEY, Settings
@@ -77,10 +77,12 @@ def check_running_server(
     """
     live_conf: dict[str, str] = {}
     peer_obstacles: list[str] = []
+    allows_restarts = False
     try:
         survey = _survey_ensemble(settings, former)
-        line_obstacles = server_lines.find_line_obstacles(survey)
-        if not line_obstacles:
+        line_step = server_lines.find_next_line_step(survey)
+        allows_restarts = server_lines.allows_restart_of_all(survey)
+        if not line_step:
             others = [s.address for s in survey.file_members.voters if s.id in survey.modes and s.id != survey.own_id]
             member_address = member_address or others[0]
             if dynamic_config.resolve_host(member_address) not in others:
@@ -91,9 +93,13 @@ def check_running_server(
     except NeverAdoptable:
         raise
     except ZkbootError as error:
-        line_obstacles = [str(error)]
+        line_step = str(error)
     comparison = _check_local_server(settings, live_conf, is_explicit, former)
-    return comparison._replace(obstacles=[*line_obstacles, *comparison.obstacles, *peer_obstacles]), member_address
+    obstacles = [*comparison.obstacles, *peer_obstacles]
+    if not allows_restarts and any(RESTART_ALL in obstacle for obstacle in obstacles):
+        line_step = line_step or server_lines.describe_silent_servers(survey)
+        obstacles = [obstacle for obstacle in obstacles if RESTART_ALL not in obstacle]
+    return comparison._replace(obstacles=[line_step, *obstacles] if line_step else obstacles), member_address
 
 
 def _survey_ensemble(settings: Settings, former: FormerServer) -> EnsembleSurvey:
@@ -111,38 +117,54 @@ def _survey_ensemble(settings: Settings, former: FormerServer) -> EnsembleSurvey
         raise NeverAdoptable("this server has no client port without TLS, which zkboot needs during an adoption")
     if name := former_settings.find_enforced_login(former.properties, former.jvm_flags):
         raise NeverAdoptable(f"with {name}, zkboot cannot ask the servers, and without it they would admit every client")
-    servers = [server._replace(client_port=server.client_port or own_line.client_port) for server in written.servers]
-    file_members = dynamic_config.resolve_host_names(written._replace(servers=tuple(servers)))
-    if causes := list(server_lines.find_refusals(file_members)):
+    port = own_line.client_port
+    has_static_port = "clientPort" in former.properties
+
+    def parse_list(properties: Mapping[str, str], source: str) -> ServerList:
+        found = former_server.parse_server_list(properties, lambda n: port if n != own_id or has_static_port else 0)
+        if found is None:
+            raise CommandRefused(f"{source} has weights, or lines that zkboot does not understand:", USE_IMPORT)
+        return found
+
+    file_list = parse_list(former.properties, former.config_path)
+    if causes := list(server_lines.find_refusals(file_list.members)):
         raise NeverAdoptable(*causes)
     own_address = ImdsClient(settings.aws.metadata_endpoint).read_private_address()
-    addresses = {s.id: s.address for s in file_members.servers if s.address not in LOCAL_ADDRESSES} | {own_line.id: own_address}
-    port = own_line.client_port
-    answers = four_letter_words.send_word(
-        b"srvr", [(address, port) for address in addresses.values()], settings.timing.ask_timeout
-    )
-    if too_old := next(_find_old_versions(answers), None):
-        raise CommandRefused(too_old)
-    modes = {
-        server_id: four_letter_words.parse_srvr(answers[address, port] or "").mode for server_id, address in addresses.items()
+    addresses = {s.id: s.address for s in file_list.members.servers} | {own_line.id: own_address}
+    answers = _ask_modes(settings, addresses.values(), port)
+    modes = {n: answers[address] for n, address in addresses.items() if answers.get(address, Mode.NONE) is not Mode.NONE}
+    live_lists = {
+        n: parse_list(_read_live_lines(settings, addresses[n], port), f"the list with which server {n} runs") for n in modes
     }
-    modes = {server_id: mode for server_id, mode in modes.items() if mode is not Mode.NONE}
+    further_addresses = {s.address for live in live_lists.values() for s in live.members.servers} - set(addresses.values())
     survey = EnsembleSurvey(
         own_id=own_line.id,
         own_address=own_address,
         has_host_name=own_line.address != "localhost" and not dynamic_config.IP_ADDRESS_PATTERN.fullmatch(own_line.address),
+        has_reconfig_enabled=former.properties.get("reconfigEnabled", "").lower() == "true",
+        listens_at_all_addresses=former.properties.get("quorumListenOnAllIPs", "").lower() == "true",
         path=former.properties.get(dynamic_config.DYNAMIC_CONFIG_FILE_KEY, former.config_path),
-        file_members=file_members,
+        file_list=file_list,
+        live_lists=live_lists,
+        answers=answers | _ask_modes(settings, further_addresses, port),
         modes=modes,
-        live_members={
-            server_id: ensemble_requests.read_configuration_and_identity(
-                addresses[server_id], port, settings.timing.client_timeout
-            ).configuration
-            for server_id in modes
-        },
     )
-    _require_primary_address(survey, former_server.find_client_host(former.properties, own_line.id))
+    _require_primary_address(survey, file_list.client_hosts.get(own_line.id) or former.properties.get("clientPortAddress", ""))
     return survey
+
+
+def _ask_modes(settings: Settings, addresses: Iterable[str], port: int) -> dict[str, Mode]:
+    """Return the mode of each server that answers, by its address. Raises CommandRefused if a server is too old."""
+    endpoints = [(address, port) for address in addresses if address not in LOCAL_ADDRESSES]
+    answers = four_letter_words.send_word(b"srvr", endpoints, settings.timing.ask_timeout)
+    if too_old := next(_find_old_versions(answers), None):
+        raise CommandRefused(too_old)
+    return {address: four_letter_words.parse_srvr(answer).mode for (address, _), answer in answers.items() if answer}
+
+
+def _read_live_lines(settings: Settings, address: str, port: int) -> dict[str, str]:
+    with client_session.open_session(address, port, settings.timing.client_timeout) as session:
+        return dynamic_config.parse_java_properties(session.read_configuration_text())
 
 
 def _require_primary_address(survey: EnsembleSurvey, client_host: str) -> None:
@@ -234,9 +256,9 @@ def _find_host_name_obstacles(file_members: Configuration | None, server_propert
         and server_properties.get("ssl.quorum.hostnameVerification", "").lower() != "false"
     ):
         yield (
-            "the members verify host names in TLS certificates, but zkboot calls them by IP address: on every server, use IP"
-            " addresses in the certificates and the server lines, or set ssl.quorum.hostnameVerification=false. Then"
-            f" {RESTART_ALL}"
+            f"the members verify host names in TLS certificates, but zkboot calls them by IP address. {CHECK_ALL_FIRST}. On every"
+            " server, use IP addresses in the certificates and the server lines, or set ssl.quorum.hostnameVerification=false."
+            f" Then {RESTART_ALL}"
         )
     if "_HOST" in server_properties.get("quorum.auth.kerberos.servicePrincipal", ""):
         raise NeverAdoptable("quorum.auth.kerberos.servicePrincipal has _HOST, but zkboot calls members by IP address")
@@ -316,8 +338,8 @@ def find_peer_obstacles(
     if incompatible_ids:
         yield (
             f"server {', '.join(incompatible_ids)} could not run beside one that zkboot has started. First run `sudo zkboot adopt"
-            " --check` on every machine, and do the steps that it prints above this one. Switch off what manages the servers'"
-            " files, such as Puppet or Ansible. Then, on every machine, set reconfigEnabled=true and"
+            " --check` on every machine, and go on only when each check prints this step first. Switch off what manages the"
+            " servers' files, such as Puppet or Ansible. Then, on every machine, set reconfigEnabled=true and"
             f" {zoo_cfg.FOUR_LETTER_WHITELIST_LINE} in the server's configuration file,"
             f" and keep your other four-letter words in that line. When all files have both lines, {RESTART_ALL}"
         )

@@ -7,17 +7,19 @@ import os
 import re
 import shlex
 import subprocess
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
 from zkboot.errors import UnknownFact, UnsupportedSetup, ZkbootError
+from zkboot.migrate.server_lines import ServerList
 from zkboot.model import Configuration
 from zkboot.settings.keys import Node
 from zkboot.zookeeper.config import dynamic_config
 from zkboot.zookeeper.process import jvm, systemd_service
 
+MIN_ZOOKEEPER_VERSION = (3, 9, 5)  # for a server that zkboot starts
 CONFIG_FILE_NAMES = ("zoo.cfg", "zookeeper.properties")  # Kafka and Confluent use the second name
 # The units of the usual packages and modules.
 KNOWN_SYSTEMD_UNITS = (
@@ -123,10 +125,24 @@ def parse_members(properties: Mapping[str, str]) -> Configuration | None:
         return None
 
 
-def find_client_host(properties: Mapping[str, str], server_id: int) -> str:
-    """Return the host at which the server accepts clients without TLS, or "" if its files name only a port."""
-    _, client, *_ = f"{_add_dynamic_properties(properties).get(f'server.{server_id}', '')};".split(";")
-    return client.rpartition(":")[0].strip("[]") if client else properties.get("clientPortAddress", "")
+def parse_server_list(properties: Mapping[str, str], default_port: Callable[[int], int]) -> ServerList | None:
+    """Return all parts of the server lines, with IP addresses, or None as `parse_members` does. Raises UnknownFact.
+
+    `default_port` gives the client port of a server whose line names none.
+    """
+    members = parse_members({**properties, "clientPort": "0"})
+    if members is None:
+        return None
+    client_hosts, secure_ports = {}, {}
+    for name, value in _add_dynamic_properties(properties).items():
+        if name.startswith("server."):
+            server_id = int(name.removeprefix("server."))
+            _, client, secure, *_ = f"{value};;".split(";")
+            if host := client.rpartition(":")[0].strip("[]"):
+                client_hosts[server_id] = dynamic_config.resolve_host(host)
+            secure_ports[server_id] = secure.removeprefix("0.0.0.0:")
+    servers = tuple(server._replace(client_port=server.client_port or default_port(server.id)) for server in members.servers)
+    return ServerList(dynamic_config.resolve_host_names(members._replace(servers=servers)), client_hosts, secure_ports)
 
 
 def _add_dynamic_properties(properties: Mapping[str, str]) -> dict[str, str]:
@@ -144,7 +160,7 @@ def derive_path_and_port_settings(former: FormerServer) -> dict[str, str]:
     log_dir = former.properties.get("dataLogDir", "")
     values = {
         "node.service": "" if has_zkboot_systemd_unit() else "process",
-        "node.zookeeper_home": former.zookeeper_home,
+        "node.zookeeper_home": former.zookeeper_home if _is_recent_distribution(former.zookeeper_home) else "",
         "node.conf_dir": os.path.dirname(former.config_path),
         "node.data_dir": os.path.realpath(data_dir) if os.path.isabs(data_dir) else "",
         "node.data_log_dir": os.path.realpath(log_dir) if os.path.isabs(log_dir) and log_dir != data_dir else "",
@@ -156,6 +172,12 @@ def derive_path_and_port_settings(former: FormerServer) -> dict[str, str]:
             f"zookeeper.{name}": str(getattr(own_server, name) or "") for name in ("client_port", "quorum_port", "election_port")
         }
     return {name: value for name, value in values.items() if value}
+
+
+def _is_recent_distribution(home: str) -> bool:
+    """Whether the name of ZooKeeper's jar in this folder has a version that zkboot can start."""
+    matches = (re.match(r"zookeeper-(\d+)\.(\d+)\.(\d+)", jar.name) for jar in Path(home).glob("lib/zookeeper-*.jar"))
+    return any(tuple(map(int, match.groups())) >= MIN_ZOOKEEPER_VERSION for match in matches if match)
 
 
 def has_zkboot_systemd_unit() -> bool:

@@ -11,7 +11,7 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from zkboot.migrate.required_settings import effective_server_properties, parse_system_properties
-from zkboot.migrate.server_lines import RESTART_ALL, USE_IMPORT
+from zkboot.migrate.server_lines import CHECK_ALL_FIRST, RESTART_ALL, USE_IMPORT
 from zkboot.settings import redaction, server_properties, sizing
 from zkboot.settings.keys import EXTRA_PROPERTIES_KEY, JVM_FLAGS_KEY, KEYS, Settings
 from zkboot.settings.string_formats import PROPERTY_NAME
@@ -275,8 +275,8 @@ def _compare_other_properties(
             reason = refusal.why.removeprefix(f"zkboot writes {name} itself: ").removesuffix("; remove it")
             if name in server_properties.UNSAFE_PROPERTIES:
                 comparison.obstacles.append(
-                    f"with {name}={value} {reason}: make sure that no client needs it. Then remove {name}"
-                    f" on every machine, and {RESTART_ALL}. If the old servers must keep it, {USE_IMPORT}"
+                    f"with {name}={value} {reason}: make sure that no client needs it. {CHECK_ALL_FIRST}. Then remove"
+                    f" {name} on every machine, and {RESTART_ALL}. If the old servers must keep it, {USE_IMPORT}"
                 )
             else:
                 comparison.change_notices.append(f"{name}: {reason}")

@@ -13,14 +13,18 @@ from zkboot.errors import SettingsError
 from zkboot.migrate import former_server
 from zkboot.migrate.former_settings import PASSWORD_PLACEHOLDER
 from zkboot.migrate.required_settings import effective_server_properties
+from zkboot.migrate.server_lines import CHECK_ALL_FIRST, RESTART_ALL
 from zkboot.settings.keys import Node, Settings
 from zkboot.settings.sasl_properties import JAAS_CONFIG_PROPERTY, SASL_PROVIDER_CLASS
 from zkboot.zookeeper.process import jvm, server_service, systemd_service
 
-MIN_ZOOKEEPER_VERSION = (3, 9, 5)  # for a server that zkboot starts
 INSTALL_DISTRIBUTION_HINT = "unpack Apache's binary distribution, 3.9.5 or newer, and set node.zookeeper_home to its folder"
 FILE_PROPERTY_PATTERN = re.compile(rf".*\.(location|passwordPath)|{JAAS_CONFIG_PROPERTY}|java\.security\.krb5\.conf")
 CLASS_PROPERTY_PATTERN = re.compile(r"authProvider\..*|metricsProvider\.className|serverCnxnFactory|audit\.impl\.class")
+OWN_FOLDER_PATTERN = re.compile(r"zookeeper|kafka|confluent|exhibitor|\bzk\d*\b", re.IGNORECASE)
+OWN_FILE_PATTERN = re.compile(r"(zoo|zk|myid|version-2|log4j|logback|java\.env|configuration\.xsl|lost\+found).*")
+# These folders belong to the system even while they hold nothing else (Filesystem Hierarchy Standard).
+SYSTEM_FOLDER_PATTERN = re.compile(r"/(media|mnt|opt|root|run|srv|tmp|home(/[^/]+)?|var(/[^/]+)?|(etc|usr)(/.*)?)?")
 LOGIN_MODULE_PATTERN = re.compile(r"([\w.]+\.\w+)\s+(?:required|requisite|sufficient|optional)\b")
 
 
@@ -67,21 +71,41 @@ def read_jaas_login_modules(server_properties: Mapping[str, str]) -> list[str]:
 
 
 def _find_ownership_obstacles(node: Node, uid: int) -> Iterator[str]:
+    """Only the folders `version-2` change their owner with all their content. Other programs may have files in the others."""
     if server_service.choose_server_uid(node) == uid:
         return
+    user = _user_name(uid)
     foreign_paths = [path for path, owner in server_service.read_file_owners(node).items() if owner != uid]
-    if foreign_paths:
-        data_dirs = [] if foreign_paths == [node.conf_dir] else dict.fromkeys((node.data_dir, node.log_dir))
+    folders = [path for path in foreign_paths if path in (node.data_dir, node.conf_dir)]
+    for folder in (folder for folder in folders if not _is_zookeepers_own_folder(folder)):
         yield (
-            f"the server's user {_user_name(uid)} must own {foreign_paths[0]}, because the server writes there: sudo chown"
-            f" {'-RH ' if data_dirs else ''}{_user_name(uid)} {shlex.join([node.conf_dir, *data_dirs])}"
+            f"the server writes into {folder}, but its user {user} must not own that folder, which is not ZooKeeper's alone."
+            f" {CHECK_ALL_FIRST}. On every machine, make a new folder for the server's files. While a server is stopped for its"
+            f" restart, move its files there, and name the new folder in its service or its dataDir. For that, {RESTART_ALL}"
         )
+    trees = [
+        tree
+        for tree in dict.fromkeys(f"{folder}/version-2" for folder in (node.data_dir, node.log_dir))
+        if any(path.startswith(tree) for path in foreign_paths)
+    ]
+    for options, paths in (([], list(filter(_is_zookeepers_own_folder, folders))), (["-RH"], trees)):
+        if paths:
+            command = shlex.join(["chown", *options, user, *paths])
+            yield f"the server's user {user} must own {' and '.join(paths)}, because the server writes there: sudo {command}"
+
+
+def _is_zookeepers_own_folder(folder: str) -> bool:
+    """Whether the folder's name or its content shows that it was made for the server. Raises OSError."""
+    path = Path(folder).resolve()
+    if any(map(OWN_FOLDER_PATTERN.search, path.parts[-2:])):
+        return True
+    return not SYSTEM_FOLDER_PATTERN.fullmatch(str(path)) and all(map(OWN_FILE_PATTERN.fullmatch, os.listdir(path)))
 
 
 def _find_classpath_obstacles(settings: Settings, uid: int, server_properties: Mapping[str, str]) -> Iterator[str]:
     home = settings.node.zookeeper_home
     if not any(Path(home).glob("lib/zookeeper*.jar")):
-        yield f"there is no ZooKeeper in {home}/lib, and zkboot cannot use the jars of a package: {INSTALL_DISTRIBUTION_HINT}"
+        yield f"there is no ZooKeeper in {home}/lib, and zkboot cannot use old jars or a package's: {INSTALL_DISTRIBUTION_HINT}"
         return
     try:
         java = jvm.find_java_executable(settings)
@@ -100,7 +124,7 @@ def _find_classpath_obstacles(settings: Settings, uid: int, server_properties: M
             " read ZooKeeper 3.9 and Java 17"
         )
         return
-    if parse_zookeeper_version(result.stdout) < MIN_ZOOKEEPER_VERSION:
+    if parse_zookeeper_version(result.stdout) < former_server.MIN_ZOOKEEPER_VERSION:
         yield f"{home} has ZooKeeper {'.'.join(map(str, parse_zookeeper_version(result.stdout)))}: {INSTALL_DISTRIBUTION_HINT}"
     missing_classes = {
         *read_jaas_login_modules(server_properties),

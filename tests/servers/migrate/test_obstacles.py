@@ -1,6 +1,7 @@
 """What `zkboot adopt` finds on the machine of a server that others have set up."""
 
 import os
+import re
 import subprocess
 import tomllib
 from pathlib import Path
@@ -9,11 +10,12 @@ import pytest
 
 from tests.lab.settings import zookeeper_home
 from zkboot.migrate import adoption_checks, former_settings, start_checks
-from zkboot.migrate.former_server import FormerServer
+from zkboot.migrate.former_server import FormerServer, derive_path_and_port_settings
 from zkboot.migrate.required_settings import JAAS_CONFIG_PROPERTY, SASL_PROVIDER_CLASS
 from zkboot.operator.preconditions import CommandRefused
 from zkboot.settings.keys import Aws, Node, Settings, Zookeeper
 from zkboot.zookeeper.config import dynamic_config
+from zkboot.zookeeper.process import server_service
 
 THREE = "".join(f"server.{n}=localhost\\:288{n}\\:388{n}\n" for n in (1, 2, 3))  # as Exhibitor writes them
 
@@ -84,8 +86,34 @@ def test_a_hidden_password_that_was_pasted_is_refused(settings: Settings) -> Non
 @pytest.mark.skipif(os.geteuid() != 0, reason="SKIPPED, NOT PROVED: only root can give files to another user")
 def test_the_command_that_gives_the_server_its_files_works(settings: Settings) -> None:
     os.chown(f"{settings.node.data_dir}/version-2", 65534, -1)
-    subprocess.run(next(start_checks.find_start_obstacles(settings, None)).partition(": sudo ")[2], shell=True, check=True)
-    assert "chown" not in str(list(start_checks.find_start_obstacles(settings, None)))
+    for name in ("version-2/log.1", "zookeeper.out"):
+        Path(settings.node.data_dir, name).touch()
+    for command in re.findall(r": sudo (.*)", "\n".join(start_checks.find_start_obstacles(settings, None))):
+        subprocess.run(command, shell=True, check=True)
+    assert server_service.choose_server_uid(settings.node) == 65534
+    assert Path(settings.node.data_dir, "zookeeper.out").owner() == "root", "the server does not need that file"
+
+
+@pytest.mark.parametrize("name", ["conf_dir", "data_dir", "data_log_dir"])
+@pytest.mark.parametrize("folder", ["/", "/etc", "/usr/local/etc", "/opt", "/mnt", "/var/lib", "/var/log", "shared", "link"])
+def test_no_folder_of_the_system_is_given_to_the_servers_user(settings: Settings, tmp_path: Path, name: str, folder: str) -> None:
+    """The commands are only read."""
+    (tmp_path / "shared/postgresql").mkdir(parents=True)
+    (tmp_path / "link").symlink_to("/etc")
+    node = settings.node._replace(**{name: str(tmp_path / folder)})
+    obstacles = "\n".join(start_checks._find_ownership_obstacles(node, os.geteuid() + 1))
+    assert str(tmp_path / folder) not in " ".join(re.findall(r"sudo chown .*", obstacles)).split()
+    assert (f"writes into {tmp_path / folder}, but" in obstacles) == (name != "data_log_dir")
+
+
+@pytest.mark.parametrize(("version", "is_kept"), [("3.8.4", False), ("3.9.4", False), ("3.9.5", True), ("3.10.0", True)])
+def test_only_a_distribution_that_zkboot_can_start_is_written_into_the_settings(
+    tmp_path: Path, version: str, is_kept: bool
+) -> None:
+    (tmp_path / "lib").mkdir()
+    (tmp_path / f"lib/zookeeper-{version}.jar").touch()
+    former = FormerServer(1, 0, (), "zoo.cfg", {}, str(tmp_path), "")
+    assert ("node.zookeeper_home" in derive_path_and_port_settings(former)) == is_kept
 
 
 @pytest.mark.parametrize(("question", "answer"), [("is-enabled", "enabled"), ("is-active", "activating")])

@@ -1,140 +1,14 @@
 """An operator obeys `zkboot adopt --check` for each common shape of an ensemble. The files are real, and the servers are not."""
 
-import os
-import socket
-from collections.abc import Iterable, Mapping
+import re
 from pathlib import Path
-from typing import Any
 
 import pytest
 
-from tests.lab.ensemble_shapes import SHAPES, Shape, derive_addresses, write_files
+from tests.lab.ensemble_shapes import DYNAMIC_LINES, PORT_LINE, SHAPES, Shape, derive_addresses
 from tests.lab.obedient_operator import STACK_STEP, ObedientOperator, list_steps, replace_in_file
-from tests.lab.settings import deep_merge
-from tests.lab.user_data import render_zkboot_toml
-from zkboot.__main__ import main
-from zkboot.aws.imds import ImdsClient
-from zkboot.migrate import adopt, adoption_checks, former_server, start_checks
-from zkboot.model import Configuration
-from zkboot.node_protocols import ConfigurationAndIdentity
-from zkboot.zookeeper.config import dynamic_config
-from zkboot.zookeeper.protocol import ensemble_requests, four_letter_words
-
-ADDRESSES = ("10.0.1.4", "10.0.2.4", "10.0.3.4")
-STACK = {"cluster": "orders", "aws": {"bucket": "example"}}
-
-
-class PaperServer:
-    """A server that runs with what its files said at its start."""
-
-    def __init__(self, ensemble: "PaperEnsemble", shape: Shape, root: Path, position: int) -> None:
-        self.ensemble, self.root, self.id, self.address = ensemble, root, shape.ids[position], ADDRESSES[position]
-        self.file = root / shape.layout.file
-        for folder in (self.file.parent, root / shape.layout.data):
-            folder.mkdir(parents=True)
-        (root / shape.layout.data / "myid").write_text(str(self.id))
-        write_files(shape, root, ADDRESSES, position)
-        self.settings: Mapping[str, Any] = {}
-        self.set({})
-        self.version = "3.9.5"
-        self.start()
-
-    def read_properties(self) -> dict[str, str]:
-        return dynamic_config.parse_java_properties(self.file.read_text())
-
-    def start(self) -> None:
-        self.properties = self.read_properties()
-        self.members = former_server.parse_members(self.properties)
-        self.is_running = True
-
-    def restart(self) -> None:
-        assert all(other.is_running for other in self.ensemble.servers if other is not self)
-        self.start()
-        if self is self.ensemble.leader:
-            self.ensemble.leader = next(other for other in reversed(self.ensemble.servers) if other is not self)
-
-    def mode(self) -> str:
-        if not self.is_running or (self is self.ensemble.leader and self.properties.get("leaderServes") == "no"):
-            return ""
-        return "leader" if self is self.ensemble.leader else "follower"
-
-    def set(self, changes: Mapping[str, Any]) -> None:
-        self.settings = deep_merge(self.settings, changes)
-        (self.root / "zkboot.toml").write_text(render_zkboot_toml(self.settings) if self.settings else "")
-
-    def check(self, *arguments: str) -> str:
-        return self.adopt("--check", *arguments)
-
-    def adopt(self, *arguments: str) -> str:
-        self.ensemble.here = self
-        main(["adopt", "--config", f"{self.root}/zkboot.toml", *arguments])
-        return "".join(self.ensemble.capsys.readouterr())
-
-    def answer(self, word: bytes) -> str:
-        allowed = self.properties.get("4lw.commands.whitelist", "")
-        if word != b"srvr" and word.decode() not in allowed and "*" not in allowed:
-            return four_letter_words.NOT_WHITELISTED_TEXT
-        served = f"Zookeeper version: {self.version}\nZxid: 0x1\nMode: {self.mode()}\n"
-        return served if self.mode() else four_letter_words.NOT_SERVING_TEXT
-
-
-class PaperEnsemble:
-    """Three servers, and the network as the machine `here` sees it."""
-
-    def __init__(self, root: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
-        self._root, self.capsys = root, capsys
-        monkeypatch.setattr(socket, "getaddrinfo", self._resolve)
-        monkeypatch.setattr(four_letter_words, "send_word", self._send_word)
-        monkeypatch.setattr(ensemble_requests, "read_configuration_and_identity", self._read_configuration)
-        monkeypatch.setattr(ImdsClient, "read_private_address", lambda _: self.here.address)
-        monkeypatch.setattr(adoption_checks, "_is_address_of_this_machine", self._is_own_address)
-        monkeypatch.setattr(former_server, "iter_running_servers", self._list_processes)
-        monkeypatch.setattr(former_server, "_run_systemctl", lambda *_: "")
-        monkeypatch.setattr(start_checks, "_find_classpath_obstacles", lambda *_: ())
-        monkeypatch.setattr(adopt, "dry_run_adoption", lambda *_: None)
-
-    def start(self, shape: Shape) -> list[PaperServer]:
-        self.servers = [PaperServer(self, shape, self._root / str(position), position) for position in range(3)]
-        self.here = self.leader = self.servers[1]
-        return self.servers
-
-    def _list_processes(self) -> list[former_server.FormerServer]:
-        process = former_server.FormerServer(7, os.geteuid(), (), str(self.here.file), self.here.read_properties(), "", "")
-        return [process] if self.here.is_running else []
-
-    def _resolve(self, host: str, *_: object, **__: object) -> list[tuple[object, ...]]:
-        lines = [line.split() for line in (self.here.root / "hosts").read_text().splitlines()]
-        return [(0, 0, 0, "", (address, 0)) for address, name in lines if name == host]
-
-    def _is_own_address(self, address: str) -> bool:
-        return address in (self.here.address, derive_addresses(self.here.address, 0)["second"])
-
-    def _find(self, address: str) -> PaperServer:
-        return next(server for server in self.servers if address in derive_addresses(server.address, 0).values())
-
-    def _send_word(self, word: bytes, endpoints: Iterable[tuple[str, int]], _: float) -> dict[tuple[str, int], str | None]:
-        servers = {endpoint: self._find(endpoint[0]) for endpoint in endpoints}
-        return {endpoint: server.answer(word) if server.is_running else None for endpoint, server in servers.items()}
-
-    def _read_configuration(self, address: str, port: int, *_: object) -> ConfigurationAndIdentity:
-        server = self._find(address)
-        assert server.members
-        version = all(one.properties.get("reconfigEnabled") == "true" for one in (server, self.leader))
-        servers = tuple(line._replace(client_port=port) for line in server.members.servers)
-        return ConfigurationAndIdentity(dynamic_config.resolve_host_names(Configuration(version, servers)), None)
-
-    def list_wrong_addresses(self) -> list[str]:
-        """Return the addresses in the running servers' lists that are not the machines' own."""
-        found = []
-        for server in self.servers:
-            self.here = server
-            found += [s.address for s in self._read_configuration(self.here.address, 0).configuration.servers]
-        return [address for address in found if address not in ADDRESSES]
-
-
-@pytest.fixture
-def ensemble(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> PaperEnsemble:
-    return PaperEnsemble(tmp_path, monkeypatch, capsys)
+from tests.unit.migrate.paper_ensemble import ADDRESSES, STACK, Line, PaperEnsemble, PaperServer
+from zkboot.migrate import former_server
 
 
 @pytest.mark.parametrize("name", [name for name, shape in SHAPES.items() if not shape.refusal])
@@ -168,15 +42,87 @@ def test_a_line_that_has_spread_forbids_each_stop_first(ensemble: PaperEnsemble)
 
 def test_the_leader_corrects_its_own_line_last(ensemble: PaperEnsemble) -> None:
     first, leader, _ = ensemble.start(SHAPES["own line 0.0.0.0"])
-    assert "own line" in list_steps(first.check())[0] and "own line" in list_steps(leader.check())[1]
+    assert "own line" in list_steps(first.check())[0] and "on the machine of server 1, 3" in list_steps(leader.check())[0]
 
 
-@pytest.mark.parametrize("name", ["administrator's guide", "own line 0.0.0.0", "exhibitor with ids from addresses"])
+def advises_a_stop(server: PaperServer) -> bool:
+    return bool(re.search(r"restart (this|the) server", server.check())) or server.is_ready()
+
+
+@pytest.mark.parametrize(
+    "name", ["administrator's guide", "own line 0.0.0.0", "exhibitor with ids from addresses", "kubernetes operator"]
+)
 def test_no_restart_is_advised_while_a_server_is_down(ensemble: PaperEnsemble, name: str) -> None:
     first, _, last = ensemble.start(SHAPES[name])
-    last.is_running = False
-    output = first.check()
-    assert f"server {last.id} at {last.address} port 2181: stop no other server" in output and "restart " not in output
+    last.stop()
+    assert f"server {last.id} at {last.address} port 2181: stop no other server" in first.check() and not advises_a_stop(first)
+
+
+@pytest.mark.parametrize(("ids", "has_spare"), [((1, 2, 3), False), ((1, 2, 3, 4), False), ((1, 2, 3, 4, 5), True)])
+def test_a_prepared_server_is_ready_only_if_a_vote_is_left(
+    ensemble: PaperEnsemble, ids: tuple[int, ...], has_spare: bool
+) -> None:
+    *others, last = ensemble.start(Shape(ids=ids, properties=PORT_LINE + DYNAMIC_LINES))
+    last.stop()
+    assert {advises_a_stop(server) for server in others} == {has_spare}
+
+
+def test_a_server_behind_a_closed_port_is_not_called_down(ensemble: PaperEnsemble) -> None:
+    first, *others = ensemble.start(Shape())
+    for server in others:
+        server.is_port_closed = True
+    step, _ = list_steps(first.check())
+    assert "gets no answer from server 2" in step and "security groups" in step and "no client is served" not in step
+
+
+def test_the_line_of_a_retired_observer_is_removed(ensemble: PaperEnsemble) -> None:
+    *servers, observer = ensemble.start(Shape(ids=(1, 2, 3, 4), last_line="{address}:2888:3888:observer"))
+    observer.stop()
+    ObedientOperator(servers, lambda: None).prepare()
+    assert all(sorted(server.lines) == [1, 2, 3] for server in servers)
+
+
+@pytest.mark.parametrize("name", ["administrator's guide", "own line 0.0.0.0"])
+@pytest.mark.parametrize(("stale_ids", "restartable_ids"), [([2], [2]), ([1], [1]), ([1, 2], []), ([1, 2, 3], [])])
+def test_only_a_server_that_alone_counts_a_retired_voter_may_restart(
+    ensemble: PaperEnsemble, name: str, stale_ids: list[int], restartable_ids: list[int]
+) -> None:
+    servers = ensemble.start(SHAPES[name]._replace(properties=f"{PORT_LINE}forceSync=no\n"))
+    for server in (server for server in servers if server.id in stale_ids):
+        server.lines[4] = Line.parse("10.0.9.4:2888:3888")
+    assert [server.id for server in servers if advises_a_stop(server)] == restartable_ids
+    assert "server.4=10.0.9.4:2888:3888:participant" in servers[2].check()
+
+
+@pytest.mark.parametrize(
+    ("line", "shown"),
+    [
+        ("10.0.1.4:2888:3888;10.0.3.4:2181", "10.0.1.4:2888:3888:participant;10.0.3.4:2181"),
+        ("10.0.1.4:2888:3888;localhost:2181", "10.0.1.4:2888:3888:participant;127.0.0.1:2181"),
+        ("10.0.1.4:2888:3888;2182", "10.0.1.4:2888:3888:participant;2182"),
+        ("10.0.1.4:2888:3888", "10.0.1.4:2888:3888:participant;no client port"),
+        ("10.0.1.4:2888:3888;2181;2281", "10.0.1.4:2888:3888:participant;2181;2281"),
+        ("10.0.1.4:2888:3889;2181", "10.0.1.4:2888:3889:participant;2181"),
+        ("10.0.1.4:2888:3888:observer;2181", "10.0.1.4:2888:3888:observer;2181"),
+        ("10.0.2.4:2888:3888;2181", "10.0.2.4:2888:3888:participant;2181"),
+    ],
+)
+def test_each_part_of_a_line_is_compared_before_it_can_spread(ensemble: PaperEnsemble, line: str, shown: str) -> None:
+    first, _, last = ensemble.start(Shape("{address}:2888:3888;2181", properties=""))
+    last.lines[1] = Line.parse(line)
+    assert f"server 3 runs with server.1={shown} and without server.1=" in first.check() and not advises_a_stop(first)
+
+
+def test_no_restart_sends_a_server_to_an_address_that_has_only_the_client_port(ensemble: PaperEnsemble) -> None:
+    first, leader, _ = ensemble.start(Shape())
+    replace_in_file(first.file, re.escape(leader.address), str(derive_addresses(leader.address, 0)["public"]))
+    assert not advises_a_stop(first)
+
+
+def test_the_spellings_of_an_adopted_server_are_no_difference(ensemble: PaperEnsemble) -> None:
+    first, _, last = ensemble.start(Shape("{name}:2888:3888", properties=PORT_LINE + DYNAMIC_LINES))
+    last.lines = {n: Line.parse(f"{address}:2888:3888;{address}:2181") for n, address in enumerate(ADDRESSES[:3], 1)}
+    assert first.is_ready()
 
 
 def test_a_member_that_only_one_file_has_does_not_spread(ensemble: PaperEnsemble) -> None:
@@ -184,7 +130,7 @@ def test_a_member_that_only_one_file_has_does_not_spread(ensemble: PaperEnsemble
     replace_in_file(last.file, r"\Z", "server.4=10.0.4.4:2888:3888\n")
     last.start()
     output = first.check()
-    assert "Only that server has: server.4=10.0.4.4" in output and "reconfigEnabled" not in output
+    assert "server 3 runs with server.4=10.0.4.4" in output and "reconfigEnabled" not in output
 
 
 def test_a_value_that_zookeeper_would_damage_is_moved_before_reconfig(ensemble: PaperEnsemble) -> None:

@@ -80,6 +80,10 @@ class Session:
                 f"{self._address} has no {CONFIG_ZNODE}:", "upgrade its ensemble to ZooKeeper 3.5 or newer"
             ) from error
 
+    def read_configuration_text(self) -> str:
+        """Return the server lines as a server of ZooKeeper 3.5 or newer shows them. Raises UnknownFact."""
+        return self._await_configuration_text(self.client.get_async(CONFIG_ZNODE))
+
     def read_identity(self) -> ClusterIdentity | None:
         """Return the content of the identity znode; None if there is no such znode. Raises UnknownFact."""
         return self._await_identity(self.client.get_async(IDENTITY_ZNODE))
@@ -153,16 +157,17 @@ class Session:
         except exceptions.NoNodeError:
             return None
 
-    def _await_configuration(self, async_result: Any) -> Configuration:
+    def _await_configuration_text(self, async_result: Any) -> str:
         with suppress(AclDenied):
-            return self._parse_configuration(self.await_result(async_result)[0])
+            return str(self.await_result(async_result)[0].decode(errors="replace"))
         self.await_result(self.client.add_auth_async(*CONFIG_READER_AUTH))
-        return self._parse_configuration(self.await_result(self.client.get_async(CONFIG_ZNODE))[0])
+        return str(self.await_result(self.client.get_async(CONFIG_ZNODE))[0].decode(errors="replace"))
 
-    def _parse_configuration(self, body: bytes) -> Configuration:
+    def _await_configuration(self, async_result: Any) -> Configuration:
+        text = self._await_configuration_text(async_result)
         try:
             # The session's port stands in for each line that has no client port.
-            return dynamic_config.resolve_host_names(dynamic_config.parse_configuration(body.decode(), client_port=self._port))
+            return dynamic_config.resolve_host_names(dynamic_config.parse_configuration(text, client_port=self._port))
         except ValueError as error:
             raise UnknownFact(f"zkboot does not understand the configuration that {self._address} shows: {error}") from error
 
