@@ -118,10 +118,9 @@ def _survey_ensemble(settings: Settings, former: FormerServer) -> EnsembleSurvey
     if name := former_settings.find_enforced_login(former.properties, former.jvm_flags):
         raise NeverAdoptable(f"with {name}, zkboot cannot ask the servers, and without it they would admit every client")
     port = own_line.client_port
-    has_static_port = "clientPort" in former.properties
 
     def parse_list(properties: Mapping[str, str], source: str) -> ServerList:
-        found = former_server.parse_server_list(properties, lambda n: port if n != own_id or has_static_port else 0)
+        found = former_server.parse_server_list(properties, port)
         if found is None:
             raise CommandRefused(f"{source} has weights, or lines that zkboot does not understand:", USE_IMPORT)
         return found
@@ -141,8 +140,7 @@ def _survey_ensemble(settings: Settings, former: FormerServer) -> EnsembleSurvey
         own_id=own_line.id,
         own_address=own_address,
         has_host_name=own_line.address != "localhost" and not dynamic_config.IP_ADDRESS_PATTERN.fullmatch(own_line.address),
-        has_reconfig_enabled=former.properties.get("reconfigEnabled", "").lower() == "true",
-        listens_at_all_addresses=former.properties.get("quorumListenOnAllIPs", "").lower() == "true",
+        properties=former.properties,
         path=former.properties.get(dynamic_config.DYNAMIC_CONFIG_FILE_KEY, former.config_path),
         file_list=file_list,
         live_lists=live_lists,

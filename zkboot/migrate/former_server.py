@@ -7,7 +7,7 @@ import os
 import re
 import shlex
 import subprocess
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
@@ -125,12 +125,12 @@ def parse_members(properties: Mapping[str, str]) -> Configuration | None:
         return None
 
 
-def parse_server_list(properties: Mapping[str, str], default_port: Callable[[int], int]) -> ServerList | None:
+def parse_server_list(properties: Mapping[str, str], client_port: int) -> ServerList | None:
     """Return all parts of the server lines, with IP addresses, or None as `parse_members` does. Raises UnknownFact.
 
-    `default_port` gives the client port of a server whose line names none.
+    `client_port` stands in for each line that has no client port.
     """
-    members = parse_members({**properties, "clientPort": "0"})
+    members = parse_members({**properties, "clientPort": str(client_port)})
     if members is None:
         return None
     client_hosts, secure_ports = {}, {}
@@ -138,11 +138,11 @@ def parse_server_list(properties: Mapping[str, str], default_port: Callable[[int
         if name.startswith("server."):
             server_id = int(name.removeprefix("server."))
             _, client, secure, *_ = f"{value};;".split(";")
-            if host := client.rpartition(":")[0].strip("[]"):
-                client_hosts[server_id] = dynamic_config.resolve_host(host)
+            if client:
+                host = client.rpartition(":")[0].strip("[]")
+                client_hosts[server_id] = host and dynamic_config.resolve_host(host)
             secure_ports[server_id] = secure.removeprefix("0.0.0.0:")
-    servers = tuple(server._replace(client_port=server.client_port or default_port(server.id)) for server in members.servers)
-    return ServerList(dynamic_config.resolve_host_names(members._replace(servers=servers)), client_hosts, secure_ports)
+    return ServerList(dynamic_config.resolve_host_names(members), client_hosts, secure_ports)
 
 
 def _add_dynamic_properties(properties: Mapping[str, str]) -> dict[str, str]:

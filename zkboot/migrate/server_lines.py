@@ -32,8 +32,8 @@ USE_IMPORT = "move the data with `zkboot import`, as in docs/coming-from.md"
 class ServerList(NamedTuple):
     """The server lines of one file, or of one running server. All host names are resolved on this machine."""
 
-    members: Configuration  # the client port is 0 if a line would leave its server without one
-    client_hosts: Mapping[int, str]  # for each line that names the host of its client port
+    members: Configuration
+    client_hosts: Mapping[int, str]  # for each line that has a client port; "" if it names no host for that port
     secure_ports: Mapping[int, str]  # the third part of a line, which ZooKeeper 3.10 writes
 
 
@@ -43,8 +43,7 @@ class EnsembleSurvey(NamedTuple):
     own_id: int
     own_address: str  # the instance's primary private address, at which zkboot runs the server
     has_host_name: bool  # this server's line in this machine's file has a name other than localhost
-    has_reconfig_enabled: bool  # in this machine's file
-    listens_at_all_addresses: bool  # this machine's file has quorumListenOnAllIPs, so the other files are taken to have it too
+    properties: Mapping[str, str]  # of this machine's server; the other servers are taken to have the same
     path: str  # this machine's file with the server lines
     file_list: ServerList
     live_lists: Mapping[int, ServerList]  # the list with which each server runs that serves
@@ -63,7 +62,7 @@ class EnsembleSurvey(NamedTuple):
     @property
     def may_spread(self) -> bool:
         """Whether the next leader may write its list into the files of all servers."""
-        return self.has_reconfig_enabled and not self.is_dynamic
+        return self.is_enabled("reconfigEnabled") and not self.is_dynamic
 
     @property
     def silent_servers(self) -> list[Server]:
@@ -74,6 +73,9 @@ class EnsembleSurvey(NamedTuple):
     def serving_voters(self) -> set[int]:
         return {server_id for server_id, mode in self.modes.items() if mode in (Mode.LEADER, Mode.FOLLOWER)}
 
+    def is_enabled(self, name: str) -> bool:
+        return self.properties.get(name, "").lower() == "true"
+
     def has_answered(self, server: Server) -> bool:
         return (self.own_address if server.id == self.own_id else server.address) in self.answers
 
@@ -82,7 +84,7 @@ class EnsembleSurvey(NamedTuple):
         live = self.live_lists.get(line.id)
         own_line = live.members.find_server(line.id) if live else None
         listens_there = own_line is not None and own_line.address in (line.address, *WILDCARD_ADDRESSES)
-        return line.address in self.answers and (listens_there or self.listens_at_all_addresses)
+        return line.address in self.answers and (listens_there or self.is_enabled("quorumListenOnAllIPs"))
 
     def list_addresses_of(self, server_id: int) -> list[tuple[int, str]]:
         """Return each address that this server has in a list, after the id of the server whose list that is."""
@@ -93,15 +95,22 @@ class EnsembleSurvey(NamedTuple):
         """Return the line of each server, in a form that is equal for all spellings with the same effect."""
         lines = {}
         for server in server_list.members.servers:
-            addresses = {address for _, address in self.list_addresses_of(server.id)} - set(LOCAL_ADDRESSES)
-            reachable_at = {"", *WILDCARD_ADDRESSES, *({self.own_address} if server.id == self.own_id else addresses)}
-            host = server_list.client_hosts.get(server.id, "")
-            client = str(server.client_port or "no client port") if host in reachable_at else f"{host}:{server.client_port}"
+            client = self._format_client_part(server, server_list.client_hosts.get(server.id))
             # An adopted server has no third part, and a committed configuration no longer spreads.
             secure = "" if self.is_dynamic else server_list.secure_ports.get(server.id, "")
             peer = f"{server.address if with_addresses else ''}:{server.quorum_port}:{server.election_port}:{server.role.value}"
             lines[server.id] = f"server.{server.id}={peer};{client};{secure}".removesuffix(";")
         return lines
+
+    def _format_client_part(self, server: Server, host: str | None) -> str:
+        """The host is left out if clients reach the server there."""
+        if host is None and "clientPort" not in self.properties:
+            return "no client port"
+        if not host or host in WILDCARD_ADDRESSES:
+            return str(server.client_port)
+        addresses = {address for _, address in self.list_addresses_of(server.id)} - set(LOOPBACK_ADDRESSES)
+        is_reached = host == self.own_address if server.id == self.own_id else host in addresses
+        return str(server.client_port) if is_reached else f"{host}:{server.client_port}"
 
 
 def find_refusals(members: Configuration) -> Iterator[str]:
