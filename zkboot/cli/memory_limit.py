@@ -33,9 +33,7 @@ GROWTH_STEP_BYTES = 16 * MIB  # only growth causes a check, so a restore can sta
 CLEANUP_BYTES = 64 * MIB  # a command that grows by this much after the signal is ended without its cleanup
 
 MIN_LIMIT_BYTES = 256 * MIB
-SERVER_BYTES_PER_HEAP_BYTE = 1.1  # the garbage collector's tables grow with the heap
 SYSTEM_BYTES = 352 * MIB  # for the rest of the JVM, the other services and the kernel
-MIN_AVAILABLE_SHARE = 1 / 32
 
 ADVICE = (
     "name a smaller subtree, or run history, show and top on your own machine; "
@@ -46,7 +44,7 @@ ADVICE = (
 def compute_limit_bytes(total_bytes: int, heap: str = "") -> int:
     """Return how much of an instance's memory a command may use while the server runs, whose heap may become full."""
     heap_bytes = sizing.parse_jvm_size(heap or sizing.compute_heap_size(total_bytes))
-    return max(total_bytes - int(heap_bytes * SERVER_BYTES_PER_HEAP_BYTE) - SYSTEM_BYTES, MIN_LIMIT_BYTES)
+    return max(total_bytes - int(heap_bytes * sizing.SERVER_BYTES_PER_HEAP_BYTE) - SYSTEM_BYTES, MIN_LIMIT_BYTES)
 
 
 def read_limit_bytes(settings: Settings) -> int:
@@ -122,7 +120,7 @@ class _MemoryWatcher:
         ended = f"the memory limit has ended this command at {format_size(used_bytes)} of memory"
         total_bytes = sizing.read_total_memory_bytes()
         available_bytes = sizing.read_available_memory_bytes()
-        if available_bytes < total_bytes * MIN_AVAILABLE_SHARE:  # several commands may run at once
+        if available_bytes < total_bytes * sizing.MIN_AVAILABLE_SHARE:  # several commands may run at once
             return f"{ended}, because this instance has only {format_size(available_bytes)} left"
         limit_bytes = read_limit_bytes(self._settings)
         if used_bytes > limit_bytes and self._may_server_run():

@@ -10,7 +10,7 @@ import socket
 import subprocess
 import time
 from collections.abc import Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 
 from zkboot import files
 from zkboot.backup.manifest import Manifest
@@ -28,7 +28,14 @@ from zkboot.zookeeper.protocol import four_letter_words
 LOOPBACK = "127.0.0.1"
 HEAP_BYTES_PER_FILE_BYTE = 8  # a snapshot or a log of small znodes needs that much
 JVM_OVERHEAD_BYTES = 96 * sizing.MIB  # the JVM's memory besides its heap
+MIN_LOAD_BYTES_PER_SECOND = sizing.MIB  # for small znodes, with the CPU time that a busy member leaves
 DISK_HEADROOM_BYTES = 128 * sizing.MIB  # for a new transaction log
+JVM_FLAGS = (
+    "-XX:+UseSerialGC",
+    "-XX:NewRatio=15",  # the tree stays, so the old generation gets nearly all of the heap
+    "-XX:InitialRAMPercentage=100",  # begin with -Xmx, because a heap grows only by full collections
+    "-XX:TieredStopAtLevel=1",
+)
 ERROR_LOG_LINES = 5  # lines of the server's log in an error message
 POLL_SECONDS = 0.1
 # The input of this shell ends when zkboot ends. After an orderly end there is no pid file, because the server was stopped.
@@ -70,12 +77,15 @@ class ScratchServer:
             service="process",
         )
         system_properties = tuple(flag for flag in settings.zookeeper.jvm_flags if flag.startswith("-Dzookeeper."))
-        flags = ("-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", *system_properties)
-        zookeeper = settings.zookeeper._replace(heap=f"{heap_bytes // sizing.MIB}m", jvm_flags=flags)
+        zookeeper = settings.zookeeper._replace(jvm_flags=(*JVM_FLAGS, *system_properties))
         self.port = 0  # on the loopback address; `start` chooses it
         self._settings = settings._replace(node=node, zookeeper=zookeeper)
-        self._service = server_service.PidFileService(self._settings)
+        self._set_heap(heap_bytes)
         self.disk = NodeDisk(self._settings)  # the code that prepares a member's data also prepares this server's
+
+    def _set_heap(self, heap_bytes: int) -> None:
+        zookeeper = self._settings.zookeeper._replace(heap=f"{heap_bytes // sizing.MIB}m")
+        self._service = server_service.PidFileService(self._settings._replace(zookeeper=zookeeper))
 
     def start(self) -> float:
         """Start the server, and wait until it serves. Return how many seconds that took.
@@ -95,7 +105,7 @@ class ScratchServer:
         self._service.start()
         if pid := self._service.pid():
             procfs.offer_to_oom_killer(pid)
-        deadline = began + self._settings.timing.start_limit + size / sizing.MIN_SYNC_BYTES_PER_SECOND
+        deadline = began + self._settings.timing.start_limit + size / MIN_LOAD_BYTES_PER_SECOND
         endpoint = LOOPBACK, self.port
         while time.monotonic() < deadline:
             peer = four_letter_words.query_server_stats([endpoint], self._settings.timing.ask_timeout)[endpoint]
@@ -126,17 +136,64 @@ class ScratchServer:
         return " | ".join((error_lines or lines)[-ERROR_LOG_LINES:]) or "it said nothing"
 
 
+class DrillServer(ScratchServer):
+    """A scratch server that gets less than `heap_bytes` if this machine's member cannot spare so much memory."""
+
+    def __init__(self, settings: Settings, heap_bytes: int) -> None:
+        super().__init__(settings, heap_bytes)
+        self._member_settings = settings
+        self._wanted_heap_bytes = heap_bytes
+
+    def start(self) -> float:
+        """Start as `ScratchServer.start` does. Raises InsufficientResources if the data does not fit into the smaller heap.
+
+        The heap is chosen only now, because the drill itself has grown while it prepared the files.
+        """
+        heap_bytes = min(self._wanted_heap_bytes, read_spare_heap_bytes(self._member_settings))
+        self._set_heap(heap_bytes)
+        try:
+            return super().start()
+        except ZkbootError as error:
+            if heap_bytes < self._wanted_heap_bytes and self._service.ran_out_of_memory():
+                raise InsufficientResources(
+                    f"no drill here: the data does not fit into the heap of {format_size(heap_bytes)} that this instance can"
+                    " spare beside its server",
+                    "see docs/sizing-and-cost.md#memory-for-the-restore-test",
+                ) from error
+            raise
+
+
+def read_spare_heap_bytes(settings: Settings) -> int:
+    """Return the largest heap for a scratch server that still lets the member's server use its whole heap.
+
+    The kernel calls memory available until the server has touched it. A stopped server may start at any time, so it keeps its
+    share too. The smallest heap is always allowed, as the smallest memory limit is for a command. Raises UnknownFact.
+    """
+    resident_bytes = 0
+    with suppress(ZkbootError):  # without an answer, all of the server's memory counts as untouched
+        if pid := server_service.from_settings(settings).pid():
+            resident_bytes = procfs.read_resident_bytes(pid)
+    with files.os_errors_as_unknown_fact():
+        total_bytes = sizing.read_total_memory_bytes()
+        available_bytes = sizing.read_available_memory_bytes()
+        server_heap_bytes = sizing.parse_jvm_size(raised_heap.read_server_heap(settings, total_bytes))
+    untouched_bytes = max(server_heap_bytes * sizing.SERVER_BYTES_PER_HEAP_BYTE - resident_bytes, 0)
+    spare_bytes = available_bytes - untouched_bytes - total_bytes * sizing.MIN_AVAILABLE_SHARE
+    return max(int(spare_bytes) - JVM_OVERHEAD_BYTES, sizing.MIN_HEAP_BYTES)
+
+
 @contextmanager
 def provision_scratch_server(
     settings: Settings, manifest: Manifest, stream_size: StreamSize = NO_STREAM
 ) -> Iterator[ScratchServer]:
-    """Yield an unstarted scratch server with an empty folder, and with enough room for the backup and the stream after it.
+    """Yield an unstarted scratch server with an empty folder, and with the disk space for the backup and the stream after it.
 
-    The server is removed when the context ends. Raises InsufficientResources if memory or disk space are short now.
+    The server is removed when the context ends. Raises InsufficientResources if disk space is short now, or if the memory is
+    short even for the smallest heap.
     """
     heap_bytes = compute_heap_for_backup(settings, manifest, sizing.read_total_memory_bytes(), stream_size.created_bytes)
-    with clean_up_before_and_after(ScratchServer(settings, heap_bytes)) as server:
-        require_memory_and_disk(settings, manifest, heap_bytes, stream_size.total_bytes)
+    with clean_up_before_and_after(DrillServer(settings, heap_bytes)) as server:
+        require_memory_and_disk(settings, manifest, sizing.MIN_HEAP_BYTES, stream_size.total_bytes)
         yield server
 
 
@@ -174,12 +231,15 @@ def require_memory_and_disk(settings: Settings, manifest: Manifest, heap_bytes: 
     with files.os_errors_as_unknown_fact():
         available = sizing.read_available_memory_bytes()
         free = shutil.disk_usage(settings.node.state_dir).free
+        data_dir = settings.node.data_dir
+        shares_disk = files.exists(data_dir) and os.stat(data_dir).st_dev == os.stat(settings.node.state_dir).st_dev
     if available < heap_bytes + JVM_OVERHEAD_BYTES:
         raise InsufficientResources(
             f"no drill here: the scratch server needs {format_size(heap_bytes + JVM_OVERHEAD_BYTES)} of memory, "
             f"{format_size(available)} are available; try another node, or zkboot verify {manifest.name} without --drill"
         )
-    needed = 2 * manifest.uncompressed_bytes + stream_bytes + DISK_HEADROOM_BYTES
+    # The room is for the backup's files, the scratch server's snapshot, and the next snapshot of a member on the same disk.
+    needed = (3 if shares_disk else 2) * manifest.uncompressed_bytes + stream_bytes + DISK_HEADROOM_BYTES
     if free < needed:
         raise InsufficientResources(
             f"no drill here: it needs {format_size(needed)} of disk, {settings.node.state_dir} has {format_size(free)} free;"

@@ -11,6 +11,8 @@ HEAP_STEP_BYTES = 64 * MIB
 HEAP_BYTES_PER_ZNODE = 350  # besides the znode's path and data
 # With a path of 50 characters, which a server does not report. A further session's watch on the same path takes about half.
 HEAP_BYTES_PER_WATCH = 300
+SERVER_BYTES_PER_HEAP_BYTE = 1.1  # a server that has used its whole heap; the garbage collector's tables grow with the heap
+MIN_AVAILABLE_SHARE = 1 / 32  # of the memory; commands and drills leave it for zkboot's cycles and for the page cache
 
 # For records that ZooKeeper itself writes: enough for the paths of a million ephemeral nodes.
 INTERNAL_RECORD_HEADROOM_BYTES = 64 * MIB

@@ -31,6 +31,16 @@ def read_own_memory_bytes() -> int:
     return (resident_pages - file_pages) * os.sysconf("SC_PAGE_SIZE")
 
 
+def read_resident_bytes(pid: int) -> int:
+    """Return the resident memory of a process that the kernel cannot drop; 0 if the number cannot be read.
+
+    Shared memory counts, because ZGC keeps the heap there.
+    """
+    with suppress(OSError), open(f"/proc/{pid}/status", encoding="utf-8", errors="replace") as file:
+        return sum(int(line.split()[1]) * 1024 for line in file if line.startswith(("RssAnon:", "RssShmem:")))
+    return 0
+
+
 def offer_to_oom_killer(pid: int) -> None:
     """Make a process and its later children the kernel's first choice when the memory runs out, if the kernel allows that."""
     with suppress(OSError), open(f"/proc/{pid}/oom_score_adj", "w", encoding="ascii") as file:
