@@ -153,7 +153,7 @@ variable "root_volume" {
 
   validation {
     condition     = var.root_volume.size >= 8 && var.root_volume.size <= 65536
-    error_message = "root_volume.size is in GiB, 8 to 65536: the system, its logs and a heap dump need 8."
+    error_message = "root_volume.size is in GiB, 8 to 65536: the system and its logs need 8."
   }
 }
 

@@ -29,8 +29,12 @@ def purge_if_disk_is_filling(settings: Settings) -> str:
     if disk_usage < PURGE_AT_DISK_FRACTION:
         return ""
     from zkboot.policy.purge import find_purgeable_files, snapshots_to_delete_before_logs
+    from zkboot.zookeeper.data.folder_contents import NOT_LOADED_PREFIX
     from zkboot.zookeeper.file_formats import data_files
 
+    not_loaded = [name for name in files.list_folder(f"{node.data_dir}/version-2") if name.startswith(NOT_LOADED_PREFIX)]
+    for name in not_loaded:  # they are kept only for a diagnosis, and ZooKeeper's own purge does not know them
+        files.remove_if_exists(f"{node.data_dir}/version-2/{name}")
     snapshots = dict(data_files.list_data_files(f"{node.data_dir}/version-2", data_files.SNAPSHOT_PREFIX))
     logs = dict(data_files.list_data_files(f"{node.log_dir}/version-2", data_files.LOG_PREFIX))
     sealed = [zxid for zxid, path in snapshots.items() if data_files.is_snapshot_finished(path)]
@@ -53,7 +57,7 @@ def purge_if_disk_is_filling(settings: Settings) -> str:
         for zxid in snapshots_to_delete_before_logs(list(snapshots), list(logs), count):
             files.remove_if_exists(snapshots.pop(zxid))
         files.remove_if_exists(logs[log_zxid])
-    deleted_count = snapshots_before - len(snapshots) + len(purgeable.streamed_logs) + unsent_count
+    deleted_count = len(not_loaded) + snapshots_before - len(snapshots) + len(purgeable.streamed_logs) + unsent_count
     if not deleted_count:
         return ""
     warning = f"; this member had not sent {unsent_count} of them to the stream" if unsent_count else ""

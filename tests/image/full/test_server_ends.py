@@ -21,7 +21,6 @@ from tests.lab.scenario_helpers import assert_no_write_lost
 
 ARGUMENTS, SMALL = "/run/zkboot/java.arguments", "-Xmx6m"  # enough to start a JVM; zkboot writes this file again
 CHECKED = "Finished zkboot-ended.service"
-HEAP_DUMP = "/var/log/zookeeper/heap.hprof"
 NOTES = "/var/lib/zkboot/state.json"
 
 
@@ -33,7 +32,6 @@ def follower(zk: Group) -> Iterator[FullMachine]:
     machine.run("sed", "--in-place", 's/"starts": [0-9]*/"starts": 0/', NOTES)
     yield machine
     machine.run("systemctl", "start", RECOVER_TIMER)
-    machine.run("rm", "--force", HEAP_DUMP)
     zk.wait_serving(3)
 
 
@@ -74,11 +72,10 @@ def test_members_without_a_leader_are_checked_at_once(zk: Group) -> None:
     zk.wait_serving(3)
 
 
-def test_out_of_memory_leaves_one_heap_dump(zk: Group, follower: FullMachine) -> None:
-    for _ in range(2):
-        out_of_memory(follower)
-        zk.wait_until(lambda: SMALL not in follower.run("cat", ARGUMENTS).stdout and follower.answer(), "it serves again")
-    assert follower.run("ls", "/var/log/zookeeper").stdout.count(".hprof") == 1
+def test_out_of_memory_is_logged_and_leaves_no_heap_dump(zk: Group, follower: FullMachine) -> None:
+    out_of_memory(follower)
+    zk.wait_until(lambda: SMALL not in follower.run("cat", ARGUMENTS).stdout and follower.answer(), "it serves again")
+    assert ".hprof" not in follower.run("ls", "/var/log/zookeeper").stdout
     assert (
         "Terminating due to java.lang.OutOfMemoryError"
         in follower.run("journalctl", "--boot", f"--unit={ZOOKEEPER_SERVICE}").stdout

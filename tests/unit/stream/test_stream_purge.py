@@ -63,6 +63,15 @@ def test_unsent_logs_stay_while_there_is_room(disk: Disk) -> None:
     assert disk.has("snapshot") == [58, 68, 78] and disk.has("log") == [51, 61, 71]
 
 
+def test_a_snapshot_that_was_set_aside_stays_only_while_there_is_room(disk: Disk) -> None:
+    disk.write(3)
+    set_aside = disk.folder / f"not-loaded.snapshot.{disk.last:x}"
+    set_aside.write_bytes(b"a tree")
+    assert not disk.purge(disk.last) and set_aside.exists()
+    disk.others = 0.6
+    assert "deleted 1 old" in disk.purge(disk.last) and not set_aside.exists()
+
+
 def test_what_a_backup_reads_stays(disk: Disk) -> None:
     disk.others = 0.8
     disk.write(2)

@@ -190,20 +190,10 @@ def test_the_java_command(tmp_path: Path) -> None:
     assert set(jvm.build_arguments(settings, 4096 * MIB)) - set(arguments) == {*jvm.TLS_STARTUP_FLAGS, f"{tmp_path}/zoo.cfg"}
 
 
-@pytest.mark.parametrize(
-    ("room", "dump"),
-    [(4096 * MIB, {"-XX:+HeapDumpOnOutOfMemoryError", "-XX:HeapDumpPath"}), (4095 * MIB, set())],
-    ids=["room-for-a-dump", "none"],
-)
-def test_the_unit_keeps_what_a_person_needs_afterwards_and_never_fills_its_disk(room: int, dump: set[str]) -> None:
-    lib = "/opt/zookeeper/lib"
-    unit = Settings("test", Aws("bucket"))
-    alone = unit._replace(node=unit.node._replace(service="process", run_dir=jvm.LOG_FOLDER))
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(jvm.files, "list_folder", {lib: ["a.jar"]}.__getitem__)
-        patch.setattr(jvm.files, "free_bytes", {"/var/log": room}.__getitem__)
-        added = set(jvm.build_arguments(unit, 4096 * MIB)) - set(jvm.build_arguments(alone, 4096 * MIB))
-    assert {flag.partition("=")[0] for flag in added} == {"-Xlog:gc*,safepoint:file"} | dump
+def test_the_unit_keeps_the_log_of_the_garbage_collector_and_asks_for_no_heap_dump(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(jvm.files, "list_folder", {"/opt/zookeeper/lib": ["a.jar"]}.__getitem__)
+    flags = {flag.partition("=")[0] for flag in jvm.build_arguments(Settings("test", Aws("bucket")), 256 * MIB)}
+    assert "-Xlog:gc*,safepoint:file" in flags and "-XX:+HeapDumpOnOutOfMemoryError" not in flags
 
 
 @pytest.mark.parametrize(

@@ -22,6 +22,7 @@ from zkboot.zxids import counter_of, epoch_of
 MAX_READ_ATTEMPTS = 3
 CURRENT_EPOCH_FILE = "currentEpoch"
 ACCEPTED_EPOCH_FILE = "acceptedEpoch"
+NOT_LOADED_PREFIX = "not-loaded."  # before the name of a snapshot that no server may load
 EMPTY_DATABASE_ZXID = -1  # the zxid that ZooKeeper itself uses for an empty database
 
 
@@ -128,7 +129,7 @@ class DataFolderReader:
             acl_repair.add_missing_acl_lists(chosen.snapshot, self.snapshot_folder, self.log_folder, self.max_record_bytes)
             orphan_repair.remove_future_orphans(chosen.snapshot, self.snapshot_folder, self.log_folder, self.max_record_bytes)
             for path in chosen.excluded_snapshot_paths:
-                files.rename_durably(path, f"{self.snapshot_folder}/not-loaded.{os.path.basename(path)}")
+                files.rename_durably(path, f"{self.snapshot_folder}/{NOT_LOADED_PREFIX}{os.path.basename(path)}")
         return chosen
 
     def _try_without_snapshots(self, excluded_snapshots: Mapping[int, DamagedData], required_zxid: int) -> FolderContents | None:

@@ -18,6 +18,13 @@ from zkboot.zookeeper.process import raised_heap
 MAIN_CLASS = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
 
 LOG_FOLDER = "/var/log/zookeeper"  # the unit's LogsDirectory
+# By default the data is on the same disk, and a server needs room there for a snapshot at its start. So these files are bounded:
+# the JVM's default names contain the process id, and each crash would leave a further file.
+LOG_FOLDER_FLAGS = (
+    f"-Xlog:gc*,safepoint:file={LOG_FOLDER}/gc.log:time,uptime,level,tags:filecount=4,filesize=10m",
+    f"-XX:ErrorFile={LOG_FOLDER}/hs_err.log",  # the report of the last crash
+    f"-XX:HeapDumpPath={LOG_FOLDER}/heap.hprof",  # only if `zookeeper.jvm_flags` asks for a dump; the JVM never overwrites it
+)
 LOGBACK_FILE = "logback.xml"  # in `node.run_dir`
 # This configuration is used if ZooKeeper's distribution has no logback.xml.
 FALLBACK_LOGBACK_CONFIG = '<configuration><root level="INFO"><appender-ref ref="zkboot-tree"/></root></configuration>'
@@ -50,7 +57,9 @@ def build_arguments(settings: Settings, memory_bytes: int, logback_path: str = "
         "-XX:+ExitOnOutOfMemoryError",
         "-XX:-UsePerfData",  # its shared file would block the server if the disk blocks, and would survive a power cut
         *([f"-XX:SharedArchiveFile={zookeeper.shared_archive}", "-Xshare:auto"] if zookeeper.shared_archive else []),
-        *(_gc_log_and_heap_dump_flags(sizing.parse_jvm_size(heap)) if node.service == "systemd" else []),
+        "-XX:-CreateCoredumpOnCrash",  # a core file is as large as the heap
+        "-XX:-DumpReplayDataOnError",  # each crash of the compiler would leave a further file
+        *(LOG_FOLDER_FLAGS if node.service == "systemd" else ["-XX:+ErrorFileToStdout"]),
         *(TLS_STARTUP_FLAGS if tls_state and tls_state.level else ()),
         "-Dfile.encoding=UTF-8",  # ZooKeeper's digest hashes paths in this charset, which on Java 17 is the locale's
         # No server starts if this file is missing, and a scratch server has none.
@@ -69,19 +78,6 @@ def build_arguments(settings: Settings, memory_bytes: int, logback_path: str = "
 
 def distribution_logback_path(settings: Settings) -> str:
     return f"{settings.node.zookeeper_home}/conf/logback.xml"
-
-
-def _gc_log_and_heap_dump_flags(heap_bytes: int) -> list[str]:
-    """Return the JVM's flags for the files that an operator needs after a crash: the garbage collector's log, and a heap dump.
-
-    The log takes up to 50 MB. Only one heap dump is kept: the next dump is written after an operator has deleted the first. A
-    dump can be twice as large as the heap. If a dump could fill the root disk, none is made, because zkboot needs that disk.
-    """
-    gc_log_flag = f"-Xlog:gc*,safepoint:file={LOG_FOLDER}/gc.log:time,uptime,level,tags:filecount=4,filesize=10m"
-    if files.free_bytes(os.path.dirname(LOG_FOLDER)) < 2 * heap_bytes:
-        return [gc_log_flag]
-    dump_path = f"{LOG_FOLDER}/heap.hprof"  # the JVM never overwrites an existing dump
-    return [gc_log_flag, "-XX:+HeapDumpOnOutOfMemoryError", f"-XX:HeapDumpPath={dump_path}"]
 
 
 def find_jars(settings: Settings) -> list[str]:
