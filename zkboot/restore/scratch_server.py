@@ -32,7 +32,8 @@ MIN_LOAD_BYTES_PER_SECOND = sizing.MIB  # for small znodes, with the CPU time th
 DISK_HEADROOM_BYTES = 128 * sizing.MIB  # for a new transaction log
 JVM_FLAGS = (
     "-XX:+UseSerialGC",
-    "-XX:NewRatio=15",  # the tree stays, so the old generation gets nearly all of the heap
+    "-XX:MaxNewSize=40m",  # the tree stays, so the old generation gets nearly all of a large heap
+    "-XX:MarkSweepDeadRatio=0",  # a full collection leaves no garbage in it
     "-XX:InitialRAMPercentage=100",  # begin with -Xmx, because a heap grows only by full collections
     "-XX:TieredStopAtLevel=1",
 )

@@ -29,6 +29,7 @@ INSTANCE_BYTES = 7780 * MIB  # about what Linux leaves of 8 GiB
 OTHER_BYTES = 500 * MIB  # outside the cgroup: the kernel, the other services, and Python with zkboot's modules
 HEAP = sizing.compute_heap_size(INSTANCE_BYTES)
 PATH_BYTES = 20
+SNAPSHOT_BYTES_PER_CHILD = 55  # for each child of the widest parent, besides its path
 PATIENCE_SECONDS = 1500
 
 
@@ -62,7 +63,8 @@ def read_server_pid(machine: Machine) -> int:
 def test_a_backup_and_a_drill_pass_beside_a_server_that_has_used_its_heap(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, data_bytes: int
 ) -> None:
-    znode_count = int(0.6 * sizing.parse_jvm_size(HEAP) / sizing.estimate_used_heap_bytes(PATH_BYTES + data_bytes, 1, 0))
+    pair_bytes = sizing.estimate_used_heap_bytes(2 * (PATH_BYTES + data_bytes), 2, 0) + SNAPSHOT_BYTES_PER_CHILD + PATH_BYTES
+    znode_count = 2 * int(0.6 * sizing.parse_jvm_size(HEAP) / pair_bytes)
     address = create_cluster_with_tree(tmp_path, znode_count, data_bytes)
     used_heap = (f"-Xms{HEAP}", "-XX:+AlwaysPreTouch")
     monkeypatch.setattr(servers, "TIMEOUT_SECONDS", PATIENCE_SECONDS)
