@@ -99,6 +99,8 @@ def request_reconfiguration(context: ActionContext, on_committed: Callable[[], N
     if context.view.own_server_entry is None:
         # A seed shows the former generation until it has proved its quorum, and a node of the former generation must not join.
         require_record_unchanged(context)
+        # A joining server has only now got the tree. As a member it may be elected, or as a spare get a vote first.
+        context.world.disk.require_settings_keep_znodes()
     with step("reconfigure"):
         return context.world.server.reconfigure(
             choose_reconfiguration_address(context), read_super_password(context), change, on_committed

@@ -12,6 +12,7 @@ def stop_for_rolling_restart(context: ActionContext) -> None:
     if context.this_instance.instance_id in context.record.restart.waiting:
         _require_usable_secrets(context)
     own_instance_id = context.this_instance.instance_id
+    context.world.disk.require_settings_keep_znodes()  # before the stop: the running server may still have the former settings
     stage = context.decision.tls_stage
     super_password = read_super_password(context)
     # The claims of terminated instances get the new stage too: a new node reads from all claims whether to connect with TLS.
