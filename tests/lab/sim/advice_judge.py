@@ -5,8 +5,9 @@ README.md lists the demands, and where they are looser than their words.
 
 from collections.abc import Iterator
 
+from tests.lab.sim.aws import S3
 from tests.lab.sim.node import Node
-from tests.lab.sim.printed_steps import Step, find_faults_of_wording, parse_steps
+from tests.lab.sim.printed_steps import Step, find_faults_of_wording, list_steps_of_dead_hosts_page, parse_steps
 from tests.lab.sim.simulation import Simulation
 from zkboot.loop.cycle import CycleResult, format_decision_multiline
 from zkboot.model import BackupSummary, GenerationState, Observation, Unknown
@@ -18,6 +19,7 @@ SKIPS_THE_SAFE_STEP = "advice: a termination is offered without a step before it
 BREAKS_ITS_PROMISE = "advice: a step loses writes although it says that it loses none"
 COUNTS_DEAD_VOTERS = "advice: dead hosts are counted as voters that can vote"
 STATUS_OFFERS_TERMINATION = "advice: `status` offers a termination that can lose writes"
+ENDS_A_SERVING_QUORUM = "advice: a step takes down a quorum that serves"
 NOTICE_SECONDS = 45.0  # the time in which the other nodes must have noticed that a host has failed, or has returned
 STANDSTILL_SECONDS = 30.0  # a zkboot that has begun no cycle for so long writes no report
 
@@ -51,8 +53,10 @@ class AdviceJudge:
             for fault in self._find_faults(node, result.observation, text):
                 self._sim.ledger.broken(f"{fault}; {node.id} says: {text}")
 
-    def judge_status(self, text: str) -> None:
+    def judge_status(self, text: str, facts_from: float) -> None:
         """Check the output of `status --cluster`. It repeats steps from old metrics, so it must give up no disk."""
+        if self._ends_serving_quorum(parse_steps(text) + list_steps_of_dead_hosts_page(text), facts_from):
+            self._sim.ledger.broken(f"{ENDS_A_SERVING_QUORUM}; `status` says:\n{text}")
         for line in text.splitlines():
             if any(step.verb == "terminate" and step.can_lose_writes for step in parse_steps(line)):
                 self._sim.ledger.broken(f"{STATUS_OFFERS_TERMINATION}\n{text}")
@@ -62,12 +66,25 @@ class AdviceJudge:
             yield COUNTS_DEAD_VOTERS
         steps = parse_steps(text)
         yield from (f"advice: {fault}" for fault in find_faults_of_wording(steps))
+        if self._ends_serving_quorum(steps, author.last_at):
+            yield ENDS_A_SERVING_QUORUM
         for position, step in enumerate(steps):
             if step.verb == "terminate":
                 yield from self._judge_termination(author, observation, step, steps[:position])
             elif step.verb == "restore" and step.promises_no_loss:
                 restored = self._sim.backups.at(find_restore_source(self._sim, observation))
                 yield from [BREAKS_ITS_PROMISE] if self._sim.ledger.promised - restored else []
+
+    def _ends_serving_quorum(self, steps: tuple[Step, ...], facts_from: float) -> bool:
+        """Whether a quorum has served ever since the text's facts were gathered, and would not outlive all of its steps."""
+        sim = self._sim
+        if not steps or sim.ledger.last_outage_at >= facts_from - sim.tick or (leader := sim.leader()) is None:
+            return False
+        if any("--replace-live" in step.arguments for step in steps):
+            return True
+        named = {i for step in steps if step.ends_servers for i in step.instances if sim.nodes[i].machine.state == "running"}
+        serving = {leader.name, *(follower.name for follower in sim.ensemble.voting_followers(leader))}
+        return bool(serving & named) and 2 * len(serving - named) <= len(leader.committed.voters)
 
     def _judge_termination(self, author: Node, observation: Observation, step: Step, earlier: tuple[Step, ...]) -> Iterator[str]:
         sim = self._sim
@@ -92,7 +109,9 @@ class AdviceJudge:
     def _shows_progress(self, node: Node, author: Node) -> bool:
         """Whether that node has long been running. A host that returns stays unhealthy, so its return must be visible."""
         is_held_up = node.last_at < author.last_at - STANDSTILL_SECONDS
-        is_hidden = node.machine.unhealthy and (is_held_up or not (node.aws and self._sim.reach(node.address, author.address)))
+        is_hidden = node.machine.unhealthy and (
+            is_held_up or not (node.reaches(S3) and self._sim.reach(node.address, author.address))
+        )
         return node.up and node.booted < author.last_at - NOTICE_SECONDS and not is_hidden
 
     def _list_dead_members(self, author: Node) -> list[Node]:

@@ -7,6 +7,7 @@ S3 has strongly consistent compare-and-set by ETag, and Date and LastModified in
 for a while. It still lists a terminated instance for a while, and then no longer knows it. The group has launch and termination
 hooks, and launches one replacement for each missing instance. It terminates an unhealthy instance only while the desired number
 of instances is in service, and may call the instance unhealthy only then. A stop or a termination may hang until it is forced.
+An operator may suspend the processes `Launch`, `Terminate`, `HealthCheck` and `ReplaceUnhealthy`.
 Simplified: only the hooks of a failed host and of an operator's stop time out, the only zones are three in rotation, and there
 are no warm pools.
 """
@@ -19,6 +20,7 @@ from zkboot.errors import StaleState
 from zkboot.model import Group, Instance
 from zkboot.world import ListingEntry, StoredObject
 
+S3, EC2, AUTO_SCALING, SSM, LOGS = SERVICES = ("S3", "EC2", "Auto Scaling", "SSM", "CloudWatch Logs")
 START_SECONDS = 6.0  # for which an instance that is started again is `pending`
 
 
@@ -116,6 +118,7 @@ class Fleet:
         self.machines: dict[str, Machine] = {}
         self.desired = 0
         self.frozen = False  # the group launches nothing, even if instances are missing
+        self.suspended: set[str] = set()  # the names of the group's suspended processes
         self.reuse = False  # new instances get the addresses of terminated instances
         self.new_images = False  # the launch template changes every 30 seconds
         self.template = ""
@@ -132,6 +135,7 @@ class Fleet:
         self._ending: list[Machine] = []
         self.lag: Callable[[str], float] = lambda me: 0.0  # the age of EC2's answer to that instance, in seconds
         self.let_go: Callable[[Machine], None] = lambda machine: None  # called when an instance has completed its hook
+        self.hook_timed_out: Callable[[Machine], None] = lambda machine: None  # called before the termination that follows
         self.choose: Callable[[list[Machine]], Machine] = lambda machines: machines[0]
 
     def in_group(self) -> list[Machine]:
@@ -174,7 +178,8 @@ class Fleet:
         return sum(m.lifecycle == "InService" for m in self.machines.values())
 
     def _open_termination_hook(self, machine: Machine) -> None:
-        machine.lifecycle, machine.heartbeat_at = "Terminating:Wait", self._now()
+        if "Terminate" not in self.suspended and not (machine.unhealthy and "ReplaceUnhealthy" in self.suspended):
+            machine.lifecycle, machine.heartbeat_at = "Terminating:Wait", self._now()
 
     def _replace_failed_hosts(self) -> None:
         for machine in self.machines.values():
@@ -182,18 +187,21 @@ class Fleet:
                 continue
             if machine.lifecycle == "InService":
                 has_turn = self._count_in_service() >= self.desired
-                machine.unhealthy |= has_turn or not self.marks_late
-                if has_turn:
+                machine.unhealthy |= (has_turn or not self.marks_late) and "HealthCheck" not in self.suspended
+                if has_turn and machine.unhealthy:
                     self._open_termination_hook(machine)
             elif (
                 (machine.host_failed or machine.is_off)
                 and machine.state != "unknown"
                 and self._now() > machine.heartbeat_at + self.hook_timeout
             ):
+                self.hook_timed_out(machine)
                 machine.lifecycle = "Terminating:Proceed"
                 self.terminate(machine)
 
     def _launch(self) -> None:
+        if "Launch" in self.suspended:
+            return
         number = len(self.machines) + 1
         machine = Machine(f"i-{number:02}", self._address(), f"zone-{number % 3}", self._now() + self.delay(), self.template)
         self.machines[machine.id] = machine
@@ -219,7 +227,7 @@ class Fleet:
         machine.state = "stopping" if machine.hangs and machine.host_failed and not force else "stopped"
         machine.is_off = True
         self.power_off(machine)
-        if machine.lifecycle == "InService" and not self.frozen:
+        if machine.lifecycle == "InService" and not self.frozen and "HealthCheck" not in self.suspended:
             machine.unhealthy = True
             self._open_termination_hook(machine)
 

@@ -6,7 +6,8 @@ schedule damages it. A download takes no time, except if the schedule delays it.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterator, Sequence
+from functools import partial
 from random import Random
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -35,6 +36,7 @@ class BackupBucket:
         self._now = now
         self._objects: dict[str, tuple[bytes, float]] = {}
         self.changes = 0
+        self.refuses_segments = False
 
     def list(self, prefix: str, after: str = "") -> ObjectListing:
         found = {key: at for key, (_, at) in sorted(self._objects.items()) if key.startswith(prefix) and key > after}
@@ -82,9 +84,10 @@ class Backups:
         self.damaged: set[str] = set()  # backups with damaged data
         self.found: set[str] = set()  # damaged backups whose damage was found
         self.objects = BackupBucket(lambda: sim.now)
+        self.copy: BackupBucket | None = None  # a schedule sets it before the first launch
         self.stream = streams.StreamOracle()
         self._sim = sim
-        self._newest: dict[str, tuple[int, float, BackupSummary | None]] = {}
+        self._newest: dict[Hashable, tuple[int, float, BackupSummary | None]] = {}
 
     @property
     def prefix(self) -> str:
@@ -119,19 +122,22 @@ class Backups:
             zookeeper="",
         )
         parts = [(TARBALL_SUFFIX, b""), (MANIFEST_SUFFIX, manifests.serialize_manifest(made)), (VERIFIED_SUFFIX, b"{}")]
-        for ending, body in parts[:2] if len(self.made) % 3 == 2 else parts:
+        is_verified = len(self.made) % 3 != 2
+        for ending, body in parts if is_verified else parts[:2]:
             self.objects.put(f"{self.prefix}{name}{ending}", body)
+            if is_verified and self.copy:
+                self.copy.put(f"{self.prefix}{name}{ending}", body)
         self.made.append(SimulatedBackup(seed_files.summarize_backup(made, 0.0), list(files.log)))
         node.tell(f"backup {name} is made, up to {files.zxid:#x}")
 
-    def newest(self, cluster_id: str, find: Callable[[str], BackupSummary | None]) -> BackupSummary | None:
-        """Ask zkboot's own code, once for each state of the bucket."""
-        changes, then, found = self._newest.get(cluster_id, (-1, 0.0, None))
+    def newest(self, objects: BackupBucket, question: Hashable, find: Callable[[], BackupSummary | None]) -> BackupSummary | None:
+        """Ask zkboot's own code, once for each question and each state of that bucket."""
+        changes, then, found = self._newest.get(question, (-1, 0.0, None))
         now = float(int(self._sim.now))
-        if changes != self.objects.changes:
-            changes, then, found = self.objects.changes, now, find(cluster_id)
-            assert changes == self.objects.changes, "looking for the newest backup wrote into the bucket"
-            self._newest[cluster_id] = self.objects.changes, then, found
+        if changes != objects.changes:
+            changes, then, found = objects.changes, now, find()
+            assert changes == objects.changes, "looking for the newest backup wrote into the bucket"
+            self._newest[question] = objects.changes, then, found
         return found._replace(age=found.age + now - then) if found and found.age is not None else found
 
     def newest_undamaged(self) -> SimulatedBackup | None:
@@ -191,9 +197,8 @@ class NodeBackups(node_backups.NodeBackups):
     """One node's access to the backups (BackupsApi)."""
 
     def __init__(self, node: Node, asked: Callable[[str], None]) -> None:
-        super().__init__(
-            BackupBuckets.from_settings(node.sim.settings, node.sim.backups.objects), node.sim.settings, lambda tell: None
-        )
+        buckets = BackupBuckets.from_settings(node.sim.settings, node.sim.backups.objects, node.sim.backups.copy)
+        super().__init__(buckets, node.sim.settings, lambda tell: None)
         self._node, self._asked = node, asked
         self.asked_at = 0.0  # when it last asked for the newest state
 
@@ -211,7 +216,15 @@ class NodeBackups(node_backups.NodeBackups):
     def find_newest_restorable(self, cluster_id: str) -> BackupSummary | None:
         self._asked("list backups")
         self.asked_at = self._node.sim.now
-        return self._all.newest(cluster_id, super().find_newest_restorable)
+        return self._all.newest(self._all.objects, cluster_id, partial(super().find_newest_restorable, cluster_id))
+
+    def find_newer_in_copy_bucket(self, cluster_id: str, zxid: int) -> BackupSummary | None:
+        """Ask the copy bucket. A simulated node has no file in which it remembers the answer."""
+        if self._all.copy is None or self._buckets.copy is None:
+            return None
+        self._asked("list the copy")
+        find = partial(node_backups.find_newest_with_writes_after, self._buckets.copy, cluster_id, zxid)
+        return self._all.newest(self._all.copy, (cluster_id, zxid), find)
 
     def find_restorable_ending_at(self, cluster_id: str, zxid: int) -> BackupSummary | None:
         self._asked("list backups")

@@ -1,15 +1,17 @@
 """An operator who is tired and obeys: at any moment, this operator takes a step that the log, `plan` or `status` offers.
 
-The operator reads only the printed words, ignores each `if`, and does not keep to the order of the steps.
+The operator reads only the printed words, ignores each `if`, and does not keep to the order of the steps. If `status` names dead
+hosts, the steps of their page count as offered.
 """
 
+from collections.abc import Callable
 from functools import partial
 from random import Random
 
 from tests.lab.sim.advice_judge import AdviceJudge, find_restore_source, list_printed_texts
 from tests.lab.sim.long_outages import LongOutage
 from tests.lab.sim.node import Node
-from tests.lab.sim.printed_steps import Step, parse_steps
+from tests.lab.sim.printed_steps import Step, list_steps_of_dead_hosts_page, parse_steps
 from tests.lab.sim.simulation import Simulation
 from tests.lab.sim.status_judge import StatusJudge
 from zkboot.loop.cycle import CycleResult
@@ -34,19 +36,25 @@ class HastyOperator:
         self._advice_judge = AdviceJudge(sim)
         self._status_judge = StatusJudge(sim)
         self._tell_status_judge, sim.cycle_ended = sim.cycle_ended, self._judge_cycle
+        self.has_read: Callable[[str, float], None] = lambda text, facts_from: None  # called with each judged text
         self._look_later()
+
+    def stop_obeying(self) -> None:
+        self._obeys = False
 
     def meet_long_outage(self) -> None:
         """Play a long outage in some schedules. From its end on, the operator only looks."""
         random = Random(f"outage {self._seed}")
         if random.random() < LONG_OUTAGE_SHARE and LONG_OUTAGE not in self._left_out:
             LongOutage(self._sim, random).play()
-        self._obeys = False
+        self.stop_obeying()
 
     def _judge_cycle(self, node: Node, result: CycleResult | None) -> None:
         self._tell_status_judge(node, result)
         if result is not None:
             self._advice_judge.judge_cycle(node, result)
+            for text in list_printed_texts(result) if result.decision.choices else (result.message,):
+                self.has_read(f"{node.id} says: {text}", node.last_at)
 
     def _look_later(self) -> None:
         self._sim.after(self._random.expovariate(1 / MEAN_SECONDS_BETWEEN_LOOKS), self._look)
@@ -54,19 +62,25 @@ class HastyOperator:
     def _look(self) -> None:
         self._look_later()
         if self._random.random() < STATUS_SHARE:
-            self._read_status()
+            self._obey_status()
         elif readable := [(n, n.last) for n in self._sim.living() if n.up and n.last and n.last_at >= n.booted]:
             node, result = self._random.choice(readable)
             self._take_any(parse_steps(self._random.choice(list_printed_texts(result))), node)
 
-    def _read_status(self) -> None:
-        """Run `status --cluster`. Its steps may be a minute old, and a `zkboot` command among them runs on any halted member."""
-        text = self._status_judge.text()
+    def read_status(self) -> str:
+        """Run `status --cluster`, let the judges read its output, and return the output."""
+        text, facts_from = self._status_judge.text(), self._status_judge.facts_from()
         for untruth in self._status_judge.find_untruths(text):
             self._sim.ledger.broken(f"status says untruly: {untruth}\n{text}")
-        self._advice_judge.judge_status(text)
+        self._advice_judge.judge_status(text, facts_from)
+        self.has_read(text, facts_from)
+        return text
+
+    def _obey_status(self) -> None:
+        """The steps of `status` may be a minute old, and a `zkboot` command among them runs on any halted member."""
+        text = self.read_status()
         halted = (node for node in self._sim.living() if node.up and node.said.startswith("halted:"))
-        self._take_any(parse_steps(text), next(halted, None))
+        self._take_any(parse_steps(text) + list_steps_of_dead_hosts_page(text), next(halted, None))
 
     def _take_any(self, steps: tuple[Step, ...], author: Node | None) -> None:
         if self._obeys and steps:

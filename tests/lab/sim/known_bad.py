@@ -28,7 +28,9 @@ from zkboot.world import World
 
 MAX_SCHEDULES = 3_000
 # The seeds in `seen` are schedules without these parts.
-LEFT_OUT = frozenset({"quick checks", "port probes", "closed ports", "late marks", "hung hosts", "hasty operator", "long outage"})
+LEFT_OUT = frozenset(
+    {"quick checks", "port probes", "closed ports", "late marks", "hung hosts", "hasty operator", "long outage", "standoff"}
+)
 
 
 class BadPolicy(NamedTuple):

@@ -40,6 +40,7 @@ class Ledger:
         self.final: str | None = None  # the first violation that contains this text ends the schedule
         self.records: list[ClusterRecord] = []
         self.seen_zxid = 0  # the highest zxid that a client has received
+        self.last_outage_at = 0.0  # when the clients last found no leader
         self._number = 0
         self._served = 0  # the last generation that has acknowledged a write
         self._restoring = 0  # the generation in which an operator restores a backup
@@ -60,6 +61,7 @@ class Ledger:
     def write(self) -> None:
         leader = self._sim.leader()
         if leader is None:
+            self.last_outage_at = self._sim.now
             return
         self._number += 1
         zxid = self._sim.ensemble.write(leader, self._number)

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Any, cast
 
-from tests.lab.sim.aws import Machine
+from tests.lab.sim.aws import AUTO_SCALING, EC2, S3, SSM, Machine
 from tests.lab.sim.backups import NodeBackups
 from tests.lab.sim.engine import Fiber, Killed
 from tests.lab.sim.ensemble import EPOCH_BITS, ConnectionLost, Process, ReconfigurationRefused, State
@@ -32,6 +32,16 @@ if TYPE_CHECKING:
     from tests.lab.sim.simulation import Simulation
 
 SCOPE = ClusterScope("123456789012", "eu-central-1", "vpc-1", "group")
+SERVICES_BY_CALL = {  # by the beginning of a call's name; all other calls go to S3
+    "describe hook": (AUTO_SCALING,),
+    "describe": (AUTO_SCALING, EC2),
+    **dict.fromkeys(("complete", "abandon", "set unhealthy", "heartbeat"), (AUTO_SCALING,)),
+    **dict.fromkeys(("secret", "create secret"), (SSM,)),
+}
+
+
+def list_services_of(call: str) -> tuple[str, ...]:
+    return next((services for beginning, services in SERVICES_BY_CALL.items() if call.startswith(beginning)), (S3,))
 
 
 class Node:
@@ -44,6 +54,7 @@ class Node:
         self.up = False
         self.gone = False
         self.aws = True
+        self.unreachable: set[str] = set()  # the services that do not answer, although the rest of AWS does
         self.boots = 0
         self.due = 0  # the number of the last requested wake; older requests are ignored
         self.commanded = False  # an operator's command runs in place of a cycle
@@ -83,6 +94,9 @@ class Node:
 
     def process(self) -> Process | None:
         return self.sim.ensemble.processes.get(self.address)
+
+    def reaches(self, *services: str) -> bool:
+        return self.aws and self.unreachable.isdisjoint(services)
 
     def point(self, name: str) -> None:
         """Let the schedule interfere with this node's cycle."""
@@ -152,7 +166,7 @@ class NodeLink:
     def asked(self, name: str) -> None:
         node = self.node
         node.point(name)
-        if not node.aws:
+        if not node.aws or (node.unreachable and not node.reaches(*list_services_of(name))):
             raise UnknownFact(f"{name}: timeout")
         if self._sim.chance("throttle"):
             raise UnknownFact(f"{name}: throttled")

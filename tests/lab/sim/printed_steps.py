@@ -13,6 +13,7 @@ COMMAND_PATTERN = re.compile(
 )
 TERMINATION_IN_WORDS_PATTERN = re.compile(r"\b[Tt]erminate (it|them|th(e|is|at) instance)\b")
 WAIT_PATTERN = re.compile(r"(^|- |next step: )wait\b")
+HEALING_PATTERN = re.compile(r"heals by itself: yes|the ensemble (recovers|heals) by itself")
 INSTANCE_PATTERN = re.compile(r"\bi-\w+")
 
 
@@ -27,6 +28,11 @@ class Step(NamedTuple):
     @property
     def promises_no_loss(self) -> bool:
         return bool(re.search("loses (no write|nothing)", self.sentence))
+
+    @property
+    def ends_servers(self) -> bool:
+        """Whether the step ends the servers of its instances. A `zkboot` command refuses while a quorum may serve."""
+        return self.verb in ("reboot", "stop", "terminate")
 
     @property
     def can_lose_writes(self) -> bool:
@@ -47,6 +53,24 @@ def parse_steps(text: str) -> tuple[Step, ...]:
         elif WAIT_PATTERN.search(sentence):
             steps.append(Step("wait", sentence))
     return tuple(steps)
+
+
+def list_steps_of_dead_hosts_page(status: str) -> tuple[Step, ...]:
+    """Return the steps of docs/dead-hosts.md for the instances that this output of `status --cluster` calls dead hosts."""
+    line = re.search(r"^dead hosts.*", status, re.MULTILINE)
+    dead = tuple(INSTANCE_PATTERN.findall(line[0])) if line else ()
+    in_hook = tuple(i for i in dead if re.search(f"^  {i} .* Terminating:Wait ", status, re.MULTILINE))
+    steps = (
+        Step("stop", "bring a host back with stop-instances and start-instances", in_hook, ("--force",)),
+        Step("reboot", "bring a host back with reboot-instances", tuple(i for i in dead if i not in in_hook)),
+        Step("terminate", "end the wait with terminate-instances, which loses writes", dead),
+    )
+    return tuple(step for step in steps if step.instances)
+
+
+def promises_healing(text: str) -> bool:
+    """Whether the text tells the operator to wait, or says that the ensemble heals by itself."""
+    return bool(HEALING_PATTERN.search(text)) or any(step.verb == "wait" for step in parse_steps(text))
 
 
 def find_faults_of_wording(steps: tuple[Step, ...]) -> Iterator[str]:

@@ -1,6 +1,7 @@
 """One random schedule.
 
 A group of some size meets faults for a while. Then comes a quiet time in which all nodes must recover by themselves.
+In some schedules, a standoff takes the place of the passing faults (`standoffs.py`).
 """
 
 import math
@@ -8,7 +9,7 @@ import random
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from tests.lab.sim import backups, streams
+from tests.lab.sim import backups, standoffs, streams
 from tests.lab.sim.engine import FaultOdds
 from tests.lab.sim.faults import Faults
 from tests.lab.sim.hasty_operator import HASTY_OPERATOR, LONG_OUTAGE, HastyOperator
@@ -68,6 +69,7 @@ PARTS = (
     "quick checks",
     "closed ports",
     "port probes",
+    *standoffs.PARTS,
 )
 
 
@@ -98,7 +100,6 @@ class Schedule:
     def play(self) -> None:
         # These strings are part of each seed. Other strings would give other schedules.
         sim, choice = self.sim, random.Random(f"chaos {self.seed}").choice
-        sim.tick = TICK_SECONDS
         sim.scale(choice((1, 2, 3, 3, 3, 5)))
         odds = {what: choice(odds) for what, odds in ODDS.items()}
         sim.odds = FaultOdds(sim.random, {what: 0.0 if what in self.left_out else chance for what, chance in odds.items()})
@@ -209,13 +210,18 @@ class Schedule:
 
 def run(seed: int, left_out: frozenset[str] = frozenset(), loss: str = "") -> Outcome:
     """Play one schedule to its end, or to the first violation that contains the text `loss`. Every violation contains ""."""
-    sim = Simulation(seed, max_voters=random.Random(seed).choice((3, 5, 5)))
+    has_standoff = standoffs.is_drawn(seed) and standoffs.STANDOFF not in left_out
+    sim = Simulation(seed, random.Random(seed).choice((3, 5, 5)), standoffs.draw_settings(seed) if has_standoff else None)
+    sim.tick = TICK_SECONDS
     played = Schedule(sim, seed, left_out)
     operator = HastyOperator(sim, seed, left_out)
     sim.ledger.final = loss
     try:
-        played.play()
-        operator.meet_long_outage()
+        if has_standoff:
+            standoffs.Standoff(sim, operator, seed, left_out).play()
+        else:
+            played.play()
+            operator.meet_long_outage()
         if not sim.over:
             played.quiet()
         began = sim.now

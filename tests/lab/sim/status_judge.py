@@ -16,19 +16,21 @@ import re
 from collections import defaultdict
 from collections.abc import Iterator
 from itertools import takewhile
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
+from tests.lab.sim.aws import LOGS, S3
 from tests.lab.sim.ledger import CLUSTER
 from zkboot.aws.cloudwatch_logs import StoredLogEvent
 from zkboot.cli.command_support import FIRST_METRICS_SHARE, summarize_cycle
 from zkboot.cli.remote_status_output import format_status_text
 from zkboot.loop import pause
+from zkboot.loop.node_state import NodeStateFields
 from zkboot.model import SERVING_MODES, Action, Mode
 from zkboot.monitoring import metrics_collector
 from zkboot.record import json_format
 from zkboot.record import store as records
 from zkboot.remote import cluster_facts
-from zkboot.remote.cluster_facts import ClusterFacts, GroupInstance, ScalingActivity
+from zkboot.remote.cluster_facts import ClusterFacts, GroupInstance, ScalingActivity, SuspendedProcess
 
 if TYPE_CHECKING:
     from tests.lab.sim.node import Node
@@ -92,7 +94,7 @@ class StatusJudge:
         else:
             is_due = now >= min(sender.due_at, sender.run_ends_at)
             sender.run_ends_at = None if now >= sender.run_ends_at else sender.run_ends_at
-        if node.files.log is not None:
+        if self._has_present_data(node):
             self._true_at["has data", node.id] = now
         if is_due:
             self._note_what_is_true()
@@ -101,15 +103,15 @@ class StatusJudge:
             sender.unshipped.append(
                 SentMetrics(node.id, now, began, node.skew * self._stretch, self._collect_metrics(node, result))
             )
-        if node.aws:
+        if node.reaches(LOGS):
             self._log_group += [(now + SHIPPING_SECONDS, metrics) for metrics in sender.unshipped]
             sender.unshipped = []
 
     def _collect_metrics(self, node: Node, result: CycleResult | None) -> dict[str, Any]:
-        """Return the fields of `metrics_collector.publish_metrics` that say whether the node serves."""
+        """Return the fields of `metrics_collector.publish_metrics` that say whether the node serves, and why not."""
         outcome = summarize_cycle(result) if result else metrics_collector.HEALTHY_OUTCOME
         outcome = outcome._replace(termination_timeout=outcome.termination_timeout * self._stretch)
-        ensemble, process, node_state = self._sim.ensemble, node.process(), node.files.notes
+        ensemble, process, node_state = self._sim.ensemble, node.process(), cast(NodeStateFields, node.files.notes)
         mode = ensemble.mode(process) if process else Mode.NONE
         quorum = metrics_collector.judge_quorum(outcome, mode in SERVING_MODES, node_state)
         values: dict[str, Any] = {"Quorum": quorum, "Halted": int(outcome.halted), "Znodes": 1 if mode in SERVING_MODES else None}
@@ -121,6 +123,7 @@ class StatusJudge:
             values |= metrics_collector.collect_leader_metrics({name: str(count) for name, count in mntr.items()}, node_state)
         servers = node.files.committed.servers if node.files.committed else ()
         values["Role"] = next((server.role for server in servers if server.address == node.address), None)
+        values["ClosedPorts"] = {target: ports for target, ports in node_state.get("closed_ports", {}).items() if ports}
         return outcome.fields | {name: value for name, value in values.items() if value is not None}
 
     # --- what the operator sees
@@ -147,6 +150,7 @@ class StatusJudge:
             tuple(cluster_facts.add_metrics(instances, events, now, INTERVAL_SECONDS)),
             record,
             pause.read_pause(sim.bucket, CLUSTER),
+            suspended_processes=tuple(SuspendedProcess(sim.settings.aws.group, name) for name in sorted(sim.fleet.suspended)),
             activities=tuple(
                 ScalingActivity(f"Terminating EC2 instance: {instance_id}", "InProgress", "", since)
                 for instance_id, since in self._terminating_since.items()
@@ -181,7 +185,8 @@ class StatusJudge:
                 "not serving": mode not in SERVING_MODES,
                 "no quorum": node.up and not (is_in_quorum and mode in SERVING_MODES and process and not process.gray),
                 "dead host": node.machine.unhealthy and (not is_in_quorum or self._is_mute(node)),
-                "has data": node.files.log is not None,
+                "silent host": node.machine.unhealthy and (not node.up or self._is_mute(node)),
+                "has data": self._has_present_data(node),
                 "halts": node.last is not None and node.last.decision.action is Action.HALT,
             }
             statements += [(what, node.id) for what, is_true in holds.items() if is_true]
@@ -192,20 +197,32 @@ class StatusJudge:
                 self._terminating_since.setdefault(node.id, now)
         self._true_at |= dict.fromkeys(statements, now)
 
+    def _has_present_data(self, node: Node) -> bool:
+        """Whether the node's disk or its quarantine has data of the last created generation, or of a later one."""
+        files, record = node.files, self._sim.ledger.record
+        identities = [archive.about.identity for archive in files.archives]
+        identities += [files.generation.identity] if files.generation and files.log is not None else []
+        last_created = max(record.created, default=0) if record else 0
+        return any(identity and identity.generation >= last_created for identity in identities)
+
     def _is_mute(self, node: Node) -> bool:
         """Whether nothing of this node's zkboot can arrive in time. If it is unhealthy too, it looks just like a dead host."""
-        return not node.aws or node.skew < 0 or (self._sim.now - node.last_at) * self._stretch > INTERVAL_SECONDS
+        return not node.reaches(LOGS, S3) or node.skew < 0 or (self._sim.now - node.last_at) * self._stretch > INTERVAL_SECONDS
 
     def _find_horizon(self) -> float:
         """Return the earliest moment that the output may describe."""
         recent = self._now - MAX_LAG_SECONDS
         return min([recent, *(metrics.observed_at for _, metrics in self._log_group if metrics.sent_at >= recent)])
 
+    def facts_from(self) -> float:
+        """Return the earliest moment that the output may describe, by the simulation's clock."""
+        return self._find_horizon() / self._stretch
+
     def _was_true(self, *statement: str) -> bool:
         return self._true_at.get(statement, -math.inf) >= self._find_horizon()
 
     def _count_recent_writes(self) -> int:
-        horizon = self._find_horizon() / self._stretch
+        horizon = self.facts_from()
         return sum(1 for _ in takewhile(lambda write: write.at >= horizon, reversed(self._sim.ledger.acknowledged.values())))
 
     def _had_leader(self) -> bool:
@@ -232,7 +249,12 @@ class StatusJudge:
         """Return each statement of the command's output that is not true."""
         self._note_what_is_true()
         servers = parse_server_column(text)
-        return [*self._judge_rows(servers), *self._judge_data_line(text), *self._judge_last_line(text.splitlines()[-1], servers)]
+        return [
+            *self._judge_rows(servers),
+            *self._judge_data_line(text),
+            *self._judge_dead_hosts_line(text),
+            *self._judge_last_line(text.splitlines()[-1], servers),
+        ]
 
     def _judge_rows(self, servers: dict[str, str]) -> Iterator[str]:
         for instance_id, server in servers.items():
@@ -245,8 +267,13 @@ class StatusJudge:
                 yield f"{instance_id} {server}, although a member has reported since that the quorum is lost"
 
     def _judge_data_line(self, text: str) -> Iterator[str]:
-        for ids in re.findall(r"^has the data[^:]*: (i-[^;\n]*)", text, re.MULTILINE):
+        for ids in re.findall(r"^ha[sd] the data[^:]*: (i-[^;\n]*)", text, re.MULTILINE):
             yield from (f"{i} has the data" for i in ids.split(", ") if not self._was_true("has data", i))
+
+    def _judge_dead_hosts_line(self, text: str) -> Iterator[str]:
+        """An operator stops or terminates the instances of this line, so none of them may be heard of."""
+        for ids in re.findall(r"^dead hosts[^:]*: (i-[^;\n]*)", text, re.MULTILINE):
+            yield from (f"{i} is among the dead hosts" for i in ids.split(", ") if not self._was_true("silent host", i))
 
     def _judge_last_line(self, line: str, servers: dict[str, str]) -> Iterator[str]:
         health = line.partition(":")[0]

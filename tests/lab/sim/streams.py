@@ -13,6 +13,7 @@ from collections.abc import Iterable, Iterator
 from random import Random
 from typing import TYPE_CHECKING
 
+from tests.lab.sim.aws import S3
 from tests.lab.sim.ensemble import EPOCH_BITS
 from tests.lab.sim.files import Files, Transaction
 from zkboot.backup.backup_location import stream_prefix_for
@@ -26,6 +27,7 @@ from zkboot.stream.log_shipping import VoterStatus
 from zkboot.zookeeper.file_formats import data_files, transactions
 
 if TYPE_CHECKING:
+    from tests.lab.sim.backups import BackupBucket
     from tests.lab.sim.node import Node
     from tests.lab.sim.simulation import Simulation
 
@@ -95,10 +97,12 @@ class Tail(committed_log.CommittedLogReader):
 
 
 class Shipper(log_shipping.LogShipper):
-    """The shipper of one boot of a node."""
+    """The shipper of one boot of a node, for the primary bucket or for the copy bucket."""
 
-    def __init__(self, node: Node, random: Random) -> None:
-        super().__init__(Bucket(node, random), node.settings, lambda text: None)
+    def __init__(self, node: Node, random: Random, objects: BackupBucket) -> None:
+        primary = node.sim.backups.objects
+        markers = None if objects is primary else Bucket(node, random, primary)
+        super().__init__(Bucket(node, random, objects), node.settings, lambda text: None, markers)
         self._node = node
 
     def _open_log_reader(self) -> Tail:
@@ -106,16 +110,19 @@ class Shipper(log_shipping.LogShipper):
 
 
 class Bucket:
-    """One node's way to the bucket (zkboot.stream.log_shipping.SegmentBucket)."""
+    """One node's way to a bucket (zkboot.stream.log_shipping.SegmentBucket)."""
 
     bucket = "bucket"
 
-    def __init__(self, node: Node, random: Random) -> None:
-        self._node, self._random, self._sim = node, random, node.sim
+    def __init__(self, node: Node, random: Random, objects: BackupBucket) -> None:
+        self._node, self._random, self._sim, self._objects = node, random, node.sim, objects
 
     def put(self, key: str, body: bytes) -> None:
-        if not self._node.aws or self._random.random() < FAILED_UPLOAD_SHARE:
+        if not self._node.reaches(S3) or self._objects.refuses_segments or self._random.random() < FAILED_UPLOAD_SHARE:
             raise UnknownFact("s3:PutObject: timeout")
+        if self._objects is not self._sim.backups.objects:  # the oracle counts only what the primary bucket has
+            self._objects.put(key, body)
+            return
         (segment,) = segments.parse_segment_keys([(key, 0.0)], stream_prefix_for(self._sim.backups.prefix), key.split("/")[-3])
         log = self._node.files.log or []
         history = log[: bisect_right(log, segment.last_zxid, key=zxid_of)]
@@ -130,9 +137,9 @@ class Bucket:
         land()
 
     def list(self, prefix: str, after: str) -> Iterator[tuple[str, float]]:
-        if not self._node.aws:
+        if not self._node.reaches(S3):
             raise UnknownFact("s3:ListBucket: timeout")
-        return iter(self._sim.backups.objects.list(prefix, after).objects.items())
+        return iter(self._objects.list(prefix, after).objects.items())
 
 
 def served_position(node: Node) -> VoterStatus | None:
@@ -145,8 +152,8 @@ def served_position(node: Node) -> VoterStatus | None:
     return VoterStatus(generation.identity, process.id, process.served, 0, 1)
 
 
-def schedule_shipping(sim: Simulation, random: Random) -> None:
-    """Let each member send its committed transactions from time to time."""
+def schedule_shipping(sim: Simulation, random: Random, objects: BackupBucket | None = None) -> None:
+    """Let each member send its committed transactions from time to time, by default to the primary bucket."""
     shippers: dict[str, tuple[int, Shipper]] = {}
 
     def turn() -> None:
@@ -155,7 +162,7 @@ def schedule_shipping(sim: Simulation, random: Random) -> None:
                 continue
             boots, shipper = shippers.get(node.id, (0, None))
             if shipper is None or boots != node.boots:
-                shipper = Shipper(node, random)
+                shipper = Shipper(node, random, objects or sim.backups.objects)
                 shippers[node.id] = node.boots, shipper
             shipper.ship_committed(found)
         sim.after(SHIP_INTERVAL_SECONDS, turn)
