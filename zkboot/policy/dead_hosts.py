@@ -274,7 +274,7 @@ def ensemble_may_serve_unseen(view: ClusterView) -> bool:
     An ensemble that serves keeps its stream recent, and a member that has lost the quorum reports its data. A backup without a
     stream gets old in any case.
     """
-    if view.quorum is not None:
+    if view.quorum is not None or not view.surviving_instances:
         return False
     backup = view.newest_backup
     if backup is not None and backup.streamed and backup.age is not None:

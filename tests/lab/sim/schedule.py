@@ -10,10 +10,13 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from tests.lab.sim import backups, standoffs, streams
+from tests.lab.sim.advice_judge import NOTICE_SECONDS
 from tests.lab.sim.engine import FaultOdds
 from tests.lab.sim.faults import Faults
 from tests.lab.sim.hasty_operator import HASTY_OPERATOR, LONG_OUTAGE, HastyOperator
+from tests.lab.sim.node import Node
 from tests.lab.sim.simulation import Simulation
+from zkboot.model import BackupSummary
 
 MAX_WARM_UP_SECONDS = 40.0  # longest time in seconds before the first fault, unless it happens at once
 TICK_SECONDS = 0.5  # seconds; half of it costs a quarter more time and finds no more
@@ -185,6 +188,7 @@ class Schedule:
         Interrupt a command that takes long. Cancel, on any node, a command that no longer has an owner. Let the group grow if a
         member waits for this. Accept a loss that only a setting forbids, and give up dead hosts that have the last data.
         Force a termination that hangs. Bring back the host of a seed that Auto Scaling has never called unhealthy.
+        Call silent members unhealthy if no stream shows a replacement that they do not serve.
         """
         for node in self.sim.living():
             self.sim.interrupt(node)
@@ -202,10 +206,20 @@ class Schedule:
         for node in self.sim.living():
             if node.machine.host_failed and any(f"--instance {node.id}` shows the progress" in other.said for other in up):
                 self.sim.repair_host(node)
+        if any(map(waits_without_stream, up)):
+            for node in self.sim.living():
+                node.machine.unhealthy |= node.machine.host_failed and node.machine.lifecycle == "InService"
         for machine in list(self.sim.fleet.machines.values()):
             if machine.state == "shutting-down" and machine.ended == math.inf:
                 self.sim.fleet.terminate(machine, force=True)
         self.sim.after(7.0, self.follow_operator_advice)
+
+
+def waits_without_stream(node: Node) -> bool:
+    """Whether a new instance has long waited in its launch hook, and knows a backup that no stream follows."""
+    backup = node.last.observation.backup if node.last and node.last.observation else None
+    has_waited = node.machine.lifecycle == "Pending:Wait" and node.sim.now > node.booted + 2 * NOTICE_SECONDS
+    return has_waited and isinstance(backup, BackupSummary) and not backup.streamed
 
 
 def run(seed: int, left_out: frozenset[str] = frozenset(), loss: str = "") -> Outcome:
