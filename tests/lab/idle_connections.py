@@ -28,6 +28,7 @@ table ip idle {
     type filter hook input priority 0; policy accept;
     ip saddr 127.0.0.0/16 ip daddr 127.0.0.0/16 accept
     iifname "lo" ip saddr != 127.0.0.0/8 accept
+    iifname "lo" ip daddr != 127.0.0.0/8 accept
     ip saddr 169.254.0.0/16 accept
     meta l4proto tcp ct state invalid drop
   }
