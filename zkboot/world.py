@@ -7,6 +7,7 @@ unknown whether a change took effect.
 from collections.abc import Callable
 from typing import NamedTuple, Protocol
 
+from zkboot.errors import UnknownFact
 from zkboot.model import BackupSummary, ClusterIdentity, ClusterRecord, GenerationOrigin, Group, LocalNode, Report
 from zkboot.node_protocols import (
     NO_ACL_SEARCH,
@@ -192,6 +193,16 @@ class BackupsApi(Protocol):
         """
 
 
+class IncompleteSearch(UnknownFact):
+    """Some regions did not answer. The message is the error of one of them, and `holders` are what the other regions have."""
+
+    def __init__(self, error_by_region: dict[str, UnknownFact], holders: tuple[AddressHolder, ...]) -> None:
+        error = error_by_region[min(error_by_region)]
+        super().__init__(error.problem, error.next_step)
+        self.silent_regions = frozenset(error_by_region)
+        self.holders = holders
+
+
 class DnsRecords:
     """The members' DNS records. This base class serves a cluster without DNS records."""
 
@@ -207,7 +218,10 @@ class DnsRecords:
         return set()
 
     def find_address_holders(self, addresses: frozenset[str], own_region: str) -> tuple[AddressHolder, ...]:
-        """Return the instances that have one of these addresses, in each region that may use the records."""
+        """Return the instances that have one of these addresses, in each region that may use the records.
+
+        Raises IncompleteSearch if a region does not answer, and UnknownFact if the regions are not known.
+        """
         return ()
 
     def resolves_to(self, address: str) -> bool:

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.lab import laptop
+from tests.lab import faults, laptop
 from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, wait_for_log_line
 from tests.lab.stage import Stage
 from tests.lab.vault import VAULT_REGION
@@ -19,9 +19,20 @@ def region(stage: Stage) -> Iterator[laptop.StackRegion]:
         yield region
 
 
+def forbid_a_region_of_the_zone(region: laptop.StackRegion, zone_id: str) -> faults.Fault:
+    """Associate the zone with a third region, in which the account's organization denies the search."""
+    region.client("route53").associate_vpc_with_hosted_zone(HostedZoneId=zone_id, VPC={"VPCRegion": "us-west-2", "VPCId": "vpc"})
+    denial = faults.Fault(
+        lambda _, call, __: faults.error_answer(call, "AccessDenied", "with an explicit deny in a service control policy"),
+        only=lambda environ: "/us-west-2/ec2/" in environ.get("HTTP_AUTHORIZATION", ""),
+    )
+    return region.gateway.add(denial)
+
+
 @pytest.mark.slow
 def test_a_new_cluster_takes_the_name_only_from_terminated_instances(region: laptop.StackRegion) -> None:
     dns = hosted(region)
+    denial = forbid_a_region_of_the_zone(region, dns["zone_id"])
     options = {"settings": {"dns": dns, "timing": {"recover_interval": 3}}}
 
     def addresses() -> set[str] | None:
@@ -39,3 +50,4 @@ def test_a_new_cluster_takes_the_name_only_from_terminated_instances(region: lap
     region.client("ec2").terminate_instances(InstanceIds=[production.instance_id])
     old.scale(0)
     new.wait_until(lambda: addresses() == {new.living[0].address}, "the stale records are replaced", LONG_TIMEOUT_SECONDS)
+    assert denial.met

@@ -60,7 +60,7 @@ class Route53MemberNames(DnsRecords):
         with translate_aws_errors("route53:GetHostedZone", f"the hosted zone {zone}"):
             regions = [vpc["VPCRegion"] for vpc in self._route53_client.get_hosted_zone(Id=zone).get("VPCs", ())]
         regions = regions or instance_search.list_enabled_regions(self._aws)
-        return instance_search.find_address_holders(self._aws, {own_region, *regions}, addresses)
+        return instance_search.find_address_holders(self._aws._replace(region=own_region), regions, addresses)
 
     def list_member_record_sets(self) -> dict[RecordSet, Any]:
         """Return the record sets of the cluster's name and the servers' names, each with its form in Route 53's API.

@@ -4,9 +4,9 @@ from zkboot.errors import UnknownFact
 from zkboot.loop.unknown_facts import read_or_unknown
 from zkboot.model import Unknown
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.policy.dns_ownership import DnsFacts, DnsOwner, decide_dns_owner, is_new_cluster, needs_evidence
+from zkboot.policy.dns_ownership import DnsFacts, DnsOwner, decide_dns_owner, needs_evidence
 from zkboot.record import store as records
-from zkboot.world import World
+from zkboot.world import IncompleteSearch, World
 
 DNS_LEFT_ALONE_SUFFIX = "; the DNS records stay as they are while this cluster is marked as inactive"
 SHARED_NAME_PAGE = "docs/rehearsals-and-moves.md#two-clusters-have-one-dns-name"
@@ -21,7 +21,9 @@ def records_belong_to_other_cluster(world: World, view: ClusterView) -> bool:
     if owner is DnsOwner.OTHER_CLUSTER:
         raise UnknownFact(reason, f"find out which of the two clusters the clients use; see {SHARED_NAME_PAGE}")
     if owner is DnsOwner.UNKNOWN:
-        raise UnknownFact(reason, f"if no other cluster uses these records, delete them; see {SHARED_NAME_PAGE}")
+        raise UnknownFact(
+            reason, f"if no other cluster uses these records, or its region is lost, delete them; see {SHARED_NAME_PAGE}"
+        )
     return owner is DnsOwner.ACTIVE_CLUSTER
 
 
@@ -42,11 +44,14 @@ def _gather_dns_facts(world: World, view: ClusterView) -> DnsFacts | None:
     is_marked = read_or_unknown(lambda: world.backups.has_moved_marker(identity.cluster_id))
     if is_marked is False and isinstance(reports, Unknown):
         is_marked = reports
-    facts = DnsFacts(
-        observation.cluster, observation.me.scope.region, is_new_cluster(identity), foreign, foreign != addresses, is_marked
-    )
+    facts = DnsFacts(observation.cluster, observation.me.scope.region, foreign, addresses - foreign, is_marked)
     if not needs_evidence(facts):
         return facts
     if read_or_unknown(lambda: world.backups.is_successor(identity.cluster_id)) is True:
         return facts._replace(is_successor=True)
-    return facts._replace(holders=read_or_unknown(lambda: world.dns.find_address_holders(foreign, facts.region)))
+    try:
+        return facts._replace(holders=world.dns.find_address_holders(foreign, facts.region))
+    except IncompleteSearch as error:
+        return facts._replace(holders=error.holders, search_failure=str(error))
+    except UnknownFact as error:
+        return facts._replace(search_failure=str(error))

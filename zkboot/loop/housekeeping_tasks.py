@@ -83,19 +83,20 @@ HOUSEKEEPING_TASKS = {
         extend_hooks_of_dead_hosts,
         runs_when_unhealthy=True,
     ),
-    "delete old reports": HousekeepingTask(
-        "The leader deletes the reports of instances that EC2 no longer lists, if no later decision can need these reports.",
-        lambda context: delete_old_reports(context.world, context.settings, context.view),
-    ),
     DNS_TASK_NAME: HousekeepingTask(
         "The leader points the DNS records at the members that serve, or are away for their turn of a rolling restart, and are "
         "not terminating. A terminating member does the same while a DNS record still resolves to it. A cycle "
         "that has just made a reconfiguration skips this task. "
-        "The leader leaves the records alone if they lead to another cluster, unless a moved marker names its own cluster as the "
-        "active one.",
+        "The leader leaves the records alone if they may lead to another cluster, unless a moved marker names its own cluster "
+        "as the active one.",
         lambda context: "" if context.decision.change else update_dns_records(context.world, context.view),
         runs_when_unhealthy=True,
         urgent=True,
+    ),
+    # This follows the DNS records, because the reports prove that their addresses were this cluster's.
+    "delete old reports": HousekeepingTask(
+        "The leader deletes the reports of instances that EC2 no longer lists, if no later decision can need these reports.",
+        lambda context: delete_old_reports(context.world, context.settings, context.view),
     ),
 }
 

@@ -4,12 +4,14 @@
 |---|---|
 | All addresses are, or were, this cluster's. | It writes. |
 | This cluster has a moved marker. | It leaves the records alone. |
+| Most addresses are, or were, this cluster's. | It writes. |
 | Another cluster's marker names this cluster as the active one. | It writes. |
 | EC2 shows that another cluster has the addresses. | It leaves the records alone, and reports that. |
-| This cluster is new, and EC2 does not show that the records are stale. | It leaves the records alone, and reports that. |
-| None of the above. | It writes. |
+| EC2 shows that the records are stale. | It writes. |
+| None of the above. | It leaves the records alone, reports that, and asks again. |
 
-So a suspicion stops only a new cluster, which has no clients yet. An older cluster heals although another region is down.
+A doubt never moves the name, because the cluster that has lost the name does not take it back. A recovery after a lost region
+needs no answer from that region, because it has marked the old cluster.
 A server's silence proves nothing here, because two regions seldom have a route to each other's members.
 """
 
@@ -17,7 +19,7 @@ from collections.abc import Set
 from enum import Enum, auto
 from typing import NamedTuple
 
-from zkboot.model import ClusterIdentity, ClusterRecord, Unknown
+from zkboot.model import Unknown
 
 
 class AddressHolder(NamedTuple):
@@ -37,12 +39,12 @@ class DnsFacts(NamedTuple):
 
     cluster: str
     region: str
-    is_new: bool
     foreign_addresses: frozenset[str]
-    has_own_address: bool  # the records also lead to a present or former member
+    own_addresses: frozenset[str]  # the records' other addresses, which present or former members have
     is_marked: bool | Unknown
     is_successor: bool = False
-    holders: tuple[AddressHolder, ...] | Unknown = ()
+    holders: tuple[AddressHolder, ...] = ()  # in the regions that have answered
+    search_failure: str = ""  # why there may be further holders
 
 
 class DnsOwner(Enum):
@@ -57,47 +59,38 @@ class DnsOwnership(NamedTuple):
     reason: str = ""
 
 
-def is_new_cluster(identity: ClusterRecord | ClusterIdentity) -> bool:
-    """Whether the cluster was created empty, and no other generation has served. Without a record, the disk's identity tells."""
-    if isinstance(identity, ClusterRecord):
-        return len(identity.created) <= 1 and not identity.source
-    return identity.generation == 1
-
-
 def needs_evidence(facts: DnsFacts) -> bool:
-    """Whether the decision depends on `is_successor` and `holders`."""
-    return facts.is_marked is False and (facts.is_new or not facts.has_own_address)
+    """Whether the decision depends on `is_successor` and on the search for `holders`."""
+    return facts.is_marked is False and not _has_most_addresses(facts)
 
 
 def decide_dns_owner(facts: DnsFacts) -> DnsOwnership:
     if facts.is_marked is True:
         return DnsOwnership(DnsOwner.ACTIVE_CLUSTER)
-    if isinstance(facts.is_marked, Unknown):
-        return _decide_without_proof(facts, f"it is unknown whether another cluster is active ({facts.is_marked.why})")
-    if facts.is_successor:
+    if _has_most_addresses(facts) or facts.is_successor:
         return DnsOwnership(DnsOwner.THIS_CLUSTER)
-    if isinstance(facts.holders, Unknown):
-        doubt = f"it is unknown whether another ensemble has their addresses ({facts.holders.why})"
-    elif members := _find_members_of_other_cluster(facts, facts.holders):
+    if members := _find_members_of_other_cluster(facts):
         return DnsOwnership(DnsOwner.OTHER_CLUSTER, f"they lead to {members[0]}, a member of another cluster")
+    if isinstance(facts.is_marked, Unknown):
+        doubt = f"it is unknown whether another cluster is active ({facts.is_marked.why})"
+    elif facts.search_failure:
+        doubt = f"it is unknown whether another ensemble has their addresses ({facts.search_failure})"
     elif hold_most_addresses(untagged := [holder for holder in facts.holders if not holder.cluster], facts.foreign_addresses):
         doubt = f"{untagged[0]} has one of their addresses, and may be a member of another ensemble"
     else:
         return DnsOwnership(DnsOwner.THIS_CLUSTER)
-    return _decide_without_proof(facts, doubt) if facts.is_new else DnsOwnership(DnsOwner.THIS_CLUSTER)
+    return DnsOwnership(DnsOwner.UNKNOWN, f"they lead elsewhere, and {doubt}")
 
 
-def _decide_without_proof(facts: DnsFacts, doubt: str) -> DnsOwnership:
-    """An outage of AWS must not keep a former member in records that lead to this cluster."""
-    if facts.has_own_address:
-        return DnsOwnership(DnsOwner.THIS_CLUSTER)
-    return DnsOwnership(DnsOwner.UNKNOWN, f"they lead to no instance of this cluster, and {doubt}")
+def _has_most_addresses(facts: DnsFacts) -> bool:
+    """A single address proves nothing, because the VPCs of two clusters may have the same address range."""
+    return len(facts.own_addresses) > len(facts.foreign_addresses)
 
 
-def _find_members_of_other_cluster(facts: DnsFacts, holders: tuple[AddressHolder, ...]) -> list[AddressHolder]:
+def _find_members_of_other_cluster(facts: DnsFacts) -> list[AddressHolder]:
     """One member is enough for a cluster of the same name, which may be healing."""
-    namesakes = [holder for holder in holders if holder.cluster == facts.cluster and holder.region != facts.region]
-    neighbours = [holder for holder in holders if holder.cluster not in ("", facts.cluster)]
+    namesakes = [holder for holder in facts.holders if holder.cluster == facts.cluster and holder.region != facts.region]
+    neighbours = [holder for holder in facts.holders if holder.cluster not in ("", facts.cluster)]
     return namesakes or (neighbours if hold_most_addresses(neighbours, facts.foreign_addresses) else [])
 
 

@@ -13,6 +13,7 @@ from zkboot.policy.dns_ownership import AddressHolder, hold_most_addresses
 from zkboot.record.store import record_key
 from zkboot.remote.cluster_buckets import ClusterBucket, find_cluster_buckets
 from zkboot.settings.keys import Aws, Dns, Settings
+from zkboot.world import IncompleteSearch
 
 MAX_PARAMETERS_PER_DELETE = 10
 WRONG_CLUSTER_ADVICE = "if you mean another cluster of this name, correct --region or AWS_PROFILE"
@@ -149,6 +150,8 @@ def _find_address_holders(aws: Aws, addresses: set[str]) -> tuple[AddressHolder,
     try:
         return find_address_holders(aws, list_enabled_regions(aws), addresses)
     except UnknownFact as error:
+        if isinstance(error, IncompleteSearch) and error.holders and aws.region not in error.silent_regions:
+            return error.holders  # the records stay, whatever the other regions have
         raise UnknownFact(
             f"nothing was deleted, because it is unknown whether another cluster uses the DNS records: {error.problem}",
             "try again; or leave out --dns-name, and delete the records in Route 53's console",

@@ -18,7 +18,7 @@ from zkboot.aws.route53 import Route53MemberNames
 from zkboot.aws.s3_store import S3Store
 from zkboot.aws.session import get_shared_clients
 from zkboot.cli import cleanup_command
-from zkboot.errors import AccessDenied
+from zkboot.errors import AccessDenied, UnknownFact
 from zkboot.operator import client_certificates
 from zkboot.record.store import create_record, record_key
 from zkboot.remote import discovery, leftovers
@@ -28,6 +28,7 @@ from zkboot.tls import authority, client_trust
 REHEARSAL = "eu-central-1"
 DNS_NAME = "zk.orders.internal"
 OWN_BUCKET = "own-bucket"
+FORBIDDEN_REGION = AccessDenied("ec2:DescribeInstances is denied with an explicit deny in a service control policy")
 NEIGHBOUR = "/zkboot/orders-2/ca"
 PARAMETERS = {NEIGHBOUR, "/zkboot/orders/cluster-id", *(f"/zkboot/orders/clients/app{number}" for number in range(11))}
 
@@ -67,9 +68,9 @@ def launch_member(region: StackRegion, place: str, tag: str = "zkboot:cluster") 
     return ec2.run_instances(ImageId="ami-12345678", MinCount=1, MaxCount=1, TagSpecifications=tags)["Instances"][0]
 
 
-def publish_names(region: StackRegion, address: str) -> Route53MemberNames:
-    zone = region.client("route53").create_hosted_zone(Name="orders.internal", CallerReference=uuid4().hex)["HostedZone"]
-    dns = Dns(name=DNS_NAME, zone_id=zone["Id"].rpartition("/")[2])
+def publish_names(region: StackRegion, address: str, name: str = DNS_NAME) -> Route53MemberNames:
+    zone = region.client("route53").create_hosted_zone(Name=name.partition(".")[2], CallerReference=uuid4().hex)["HostedZone"]
+    dns = Dns(name=name, zone_id=zone["Id"].rpartition("/")[2])
     names = Route53MemberNames(Settings(CLUSTER, Aws("", region=REGION), dns=dns))
     names.update_records({1: address}, frozenset({1}))
     return names
@@ -179,15 +180,47 @@ def test_records_stay_if_they_resolve_to_a_member_in_another_region(region: Stac
     assert used.resolves_to(production) and not unused.resolves_to("192.0.2.1")
 
 
-def test_a_region_that_cannot_be_asked_may_use_the_records(region: StackRegion, monkeypatch: pytest.MonkeyPatch) -> None:
-    def list_instances(aws: Aws, *_: object) -> list[Any]:
-        if aws.region == REGION:
-            raise AccessDenied("ec2:DescribeInstances is denied")
-        return []
+def refuse_search(monkeypatch: pytest.MonkeyPatch, place: str, error: UnknownFact) -> None:
+    """Let the search for the holders of addresses fail in one region."""
+    list_all = instance_search.list_living_instances
 
-    names = publish_names(region, "192.0.2.2")
+    def list_instances(aws: Aws, filter_name: str, values: Any) -> list[Any]:
+        if aws.region == place:
+            raise error
+        return list_all(aws, filter_name, values)
+
     monkeypatch.setattr(instance_search, "list_living_instances", list_instances)
-    assert "leave out --dns-name" in clean_up("--dns-name", DNS_NAME).err and names.resolves_to("192.0.2.2")
+
+
+@pytest.mark.parametrize(
+    ("place", "error"),
+    [
+        (REGION, AccessDenied("ec2:DescribeInstances is denied with an explicit deny in a permissions boundary")),
+        (REGION, UnknownFact("no answer")),
+        (REHEARSAL, FORBIDDEN_REGION),  # the cluster has run there, so the policy concerns only the operator
+    ],
+)
+def test_a_region_that_cannot_be_asked_may_use_the_records(
+    region: StackRegion, monkeypatch: pytest.MonkeyPatch, place: str, error: UnknownFact
+) -> None:
+    names = publish_names(region, "192.0.2.2", "zk.unasked.internal")
+    refuse_search(monkeypatch, place, error)
+    assert "leave out --dns-name" in clean_up("--dns-name", "zk.unasked.internal").err and names.resolves_to("192.0.2.2")
+
+
+def test_a_region_that_the_organization_forbids_uses_no_records(region: StackRegion, monkeypatch: pytest.MonkeyPatch) -> None:
+    names = publish_names(region, "192.0.2.4")
+    refuse_search(monkeypatch, REGION, FORBIDDEN_REGION)
+    assert clean_up("--dns-name", DNS_NAME).code == 0 and not names.resolves_to("192.0.2.4")
+
+
+def test_a_silent_region_does_not_hide_the_member_in_another_region(region: StackRegion, monkeypatch: pytest.MonkeyPatch) -> None:
+    production = launch_member(region, REGION)["PrivateIpAddress"]
+    names = publish_names(region, production, "zk.used.internal")
+    monkeypatch.setattr(leftovers, "list_enabled_regions", lambda _: [REGION, "us-west-2"])
+    refuse_search(monkeypatch, "us-west-2", UnknownFact("no answer"))
+    done = clean_up("--dns-name", "zk.used.internal")
+    assert done.code == 0 and "stay, because they resolve to" in done.out and names.resolves_to(production)
 
 
 @pytest.mark.parametrize(("labels", "ttl"), [(["db"], 30), (["db", *(f"db-{number}" for number in range(1, 7))], 300)])

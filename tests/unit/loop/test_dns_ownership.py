@@ -14,11 +14,12 @@ from zkboot.errors import UnknownFact
 from zkboot.loop import housekeeping_tasks
 from zkboot.model import ClusterIdentity
 from zkboot.policy.dns_ownership import AddressHolder
+from zkboot.world import IncompleteSearch
 
 MEMBER, FORMER_MEMBER, STRANGER = "10.0.0.1", "10.0.0.2", "10.1.0.1"
 STRANGERS = {STRANGER, "10.1.0.2", "10.1.0.3"}
 HERE, THERE = "eu-west-1", "eu-central-1"
-WRITTEN, LEFT, TAKEN, DOUBTED = "written", "stay as they are", "a member of another cluster", "no instance of this cluster"
+WRITTEN, LEFT, TAKEN, DOUBTED = "written", "stay as they are", "a member of another cluster", "they lead elsewhere"
 
 
 class Leader(Site):
@@ -36,12 +37,20 @@ class Leader(Site):
         patch.setattr(housekeeping_tasks, "members_to_publish_in_dns", lambda view: view.quorum.configuration.servers)
         patch.setattr(housekeeping_tasks, "find_servers_to_keep_in_dns", lambda view: view.quorum.serving)
 
-    def update(self, addresses: set[str], holders: list[AddressHolder] | None) -> str:
-        """Return the task's message. Without `holders`, EC2 refuses the search."""
+    def update(self, addresses: set[str], holders: list[AddressHolder] | None, is_complete: bool = True) -> str:
+        """Return the task's message. Without `holders`, the search cannot begin."""
+
+        def search(*_: object) -> Any:
+            if holders is None:
+                return deny()
+            if not is_complete:
+                raise IncompleteSearch({"us-east-1": UnknownFact("no answer")}, tuple(holders))
+            return tuple(holders)
+
         self.world.dns = SimpleNamespace(
             list_addresses=lambda: addresses,
             update_records=lambda *_: WRITTEN,
-            find_address_holders=lambda *_: deny() if holders is None else tuple(holders),
+            find_address_holders=search,
         )
         quorum = SimpleNamespace(configuration=voters(1, 1), serving={1})
         observation = SimpleNamespace(cluster="test", me=self.me, disk=self.disk)
@@ -66,7 +75,8 @@ def hold(count: int, region: str, cluster: str) -> list[AddressHolder]:
         ("moved", {FORMER_MEMBER}, WRITTEN),
         ("moved", set(), WRITTEN),
         ("unknown", {FORMER_MEMBER}, WRITTEN),
-        ("unknown", {MEMBER, STRANGER}, WRITTEN),
+        ("unknown", {MEMBER, FORMER_MEMBER, STRANGER}, WRITTEN),
+        ("unknown", {MEMBER, STRANGER}, DOUBTED),
         ("unknown", {STRANGER}, "it is unknown whether another cluster is active"),
     ],
 )
@@ -79,48 +89,55 @@ def test_whether_the_leader_writes(
     assert outcome in leader.update(addresses, [])
 
 
-@pytest.mark.parametrize("has_record", [True, False])
+@pytest.mark.parametrize("past", ["created empty", "reseeded", "restored", "without a record"])
 @pytest.mark.parametrize(
-    ("holders", "if_new", "if_older"),
+    ("holders", "if_all_regions_answer", "if_one_is_silent"),
     [
-        pytest.param([], WRITTEN, WRITTEN, id="stale records"),
+        pytest.param([], WRITTEN, DOUBTED, id="stale records"),
         pytest.param(hold(1, THERE, "test"), TAKEN, TAKEN, id="production"),
         pytest.param(hold(2, HERE, "other"), TAKEN, TAKEN, id="another name"),
-        pytest.param(hold(2, THERE, ""), DOUBTED, WRITTEN, id="no tag"),
-        pytest.param(None, DOUBTED, WRITTEN, id="no answer"),
-        pytest.param(hold(1, HERE, ""), WRITTEN, WRITTEN, id="a neighbour has got one address"),
-        pytest.param(hold(1, HERE, "other"), WRITTEN, WRITTEN, id="another cluster has got one address"),
-        pytest.param(hold(3, HERE, "test"), WRITTEN, WRITTEN, id="its own instances"),
+        pytest.param(hold(2, THERE, ""), DOUBTED, DOUBTED, id="no tag"),
+        pytest.param(None, DOUBTED, DOUBTED, id="no answer"),
+        pytest.param(hold(1, HERE, ""), WRITTEN, DOUBTED, id="a neighbour has got one address"),
+        pytest.param(hold(1, HERE, "other"), WRITTEN, DOUBTED, id="another cluster has got one address"),
+        pytest.param(hold(3, HERE, "test"), WRITTEN, DOUBTED, id="its own instances"),
     ],
 )
 def test_a_cluster_without_a_marker_takes_only_records_that_nobody_uses(
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
     holders: list[AddressHolder] | None,
-    if_new: str,
-    if_older: str,
-    has_record: bool,
+    if_all_regions_answer: str,
+    if_one_is_silent: str,
+    past: str,
 ) -> None:
     leader = Leader(tmp_path, monkeypatch)
-    leader.record = leader.record if has_record else None
-    assert if_new in leader.update(STRANGERS, holders)
-    leader.disk.identity = ClusterIdentity("c", 2)
-    leader.record = leader.record and leader.record._replace(generation=2, created=(1, 2))
-    assert if_older in leader.update(STRANGERS, holders)
+    leader.record = {
+        "created empty": leader.record,
+        "reseeded": leader.record._replace(generation=2, created=(1, 2)),
+        "restored": leader.record._replace(source="backups/test/20260101T000000Z"),
+    }.get(past)
+    assert if_all_regions_answer in leader.update(STRANGERS, holders)
+    assert if_one_is_silent in leader.update(STRANGERS, holders, is_complete=False)
 
 
-def test_a_new_cluster_that_shares_one_address_with_production_leaves_its_records(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize(("holders", "outcome"), [(hold(1, THERE, "test"), TAKEN), (None, DOUBTED)])
+def test_a_cluster_that_shares_one_address_with_production_leaves_its_records(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, holders: list[AddressHolder] | None, outcome: str
 ) -> None:
-    assert TAKEN in Leader(tmp_path, monkeypatch).update({MEMBER, STRANGER}, hold(1, THERE, "test"))
+    assert outcome in Leader(tmp_path, monkeypatch).update({MEMBER, STRANGER}, holders)
 
 
-def test_a_cluster_that_a_restore_has_created_heals_while_a_region_is_down(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_a_cluster_heals_its_own_records_while_a_region_is_down(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert Leader(tmp_path, monkeypatch).update({MEMBER, FORMER_MEMBER, STRANGER}, None) == WRITTEN
+
+
+def test_a_recovery_gets_the_name_while_the_old_region_is_down(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     leader = Leader(tmp_path, monkeypatch)
-    leader.record = leader.record._replace(source="backups/test/20260101T000000Z")
-    assert leader.update(STRANGERS, None) == WRITTEN
+    assert "or its region is lost, delete them" in leader.update(STRANGERS, [], is_complete=False)
+    assert leader.update(set(), [], is_complete=False) == WRITTEN
+    moved_marker.write_marker(make_repository(leader.copies), "old", moved_marker.MovedMarker("c", 1))
+    assert leader.update(STRANGERS, [], is_complete=False) == WRITTEN
 
 
 @pytest.mark.parametrize(("successor", "outcome"), [("c", WRITTEN), ("third", TAKEN)])
