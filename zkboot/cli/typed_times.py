@@ -4,12 +4,14 @@ A relative time moves on. By the time a restore is typed again, '10m ago' may li
 each relative time by its moment, and a restore that has not done its work names what to write instead.
 """
 
+import re
 import sys
 import time
 from argparse import Namespace
 from collections.abc import Callable
+from contextlib import suppress
 
-from zkboot.errors import EXIT_DONE, EndedBySignal, ZkbootError
+from zkboot.errors import EXIT_DONE, EndedBySignal, UsageError, ZkbootError
 from zkboot.loop import cycle_log
 from zkboot.restore import time_parser
 from zkboot.text import format_time_with_ms, quote_for_shell
@@ -17,26 +19,35 @@ from zkboot.text import format_time_with_ms, quote_for_shell
 # The flags that select data, by the name of their option. Messages repeat their values, in commands to be typed later.
 FIXED_FLAGS = {"before": "--before", "as_of": "--as-of"}
 TIME_OPTIONS = (*FIXED_FLAGS, "at", "since", "until")
+# A hexadecimal zxid, a time ago in small letters, and a day or a time as zkboot prints it.
+OBVIOUS_PATTERN = re.compile(r"0x\w+|[0-9]+ ?[a-z]+( ago)?|[0-9]{4}-[0-9]{2}-[0-9]{2}([T ][0-9]{2}:[0-9]{2}.*)?")
 
 
 def check_times(options: Namespace) -> None:
-    """Raise UsageError for a restore point that cannot be read. Say so if a time is not read in this machine's zone.
+    """Raise UsageError for a restore point that cannot be read. Say how a time or a zxid is read, unless that is obvious.
 
-    The check runs on the operator's machine, because a member does not know that zone, and may have an older parser.
+    The check runs on the operator's machine, because a member does not know that machine's zone, and may have an older parser.
     """
     if getattr(options, "before", None) is not None:
         time_parser.parse_time_or_zxid(options.before)
     if getattr(options, "as_of", None) is not None:
         time_parser.parse_time(options.as_of)
     for name in TIME_OPTIONS:
-        if time_parser.lacks_zone(text := getattr(options, name, None) or ""):
-            local_time = time.localtime(max(time_parser.parse_time(text), 0))
-            if local_time.tm_gmtoff:
-                _print_note(
-                    options,
-                    f"{text!r} has no zone, so it is read as UTC; if you mean this machine's time, add"
-                    f" {time.strftime('%z', local_time)} after the time of day",
-                )
+        with suppress(UsageError):  # the command itself refuses the other flags' values
+            if reading := _describe_reading(getattr(options, name, None) or ""):
+                _print_note(options, reading)
+
+
+def _describe_reading(text: str) -> str:
+    zxid, timestamp = time_parser.parse_time_or_zxid(text)
+    moment = max(timestamp or 0, 0)
+    reading = f"{text!r} is read as {format_time_with_ms(moment) if zxid is None else f'the zxid {zxid:#x}'}"
+    if time_parser.lacks_zone(text) and (local_time := time.localtime(moment)).tm_gmtoff:
+        return (
+            f"{reading}, because a time without a zone is read as UTC; if you mean this machine's time, add"
+            f" {time.strftime('%z', local_time)} after the time of day"
+        )
+    return "" if OBVIOUS_PATTERN.fullmatch(text) else reading
 
 
 def fix_relative_times(options: Namespace, now: float) -> dict[str, str]:

@@ -1,6 +1,7 @@
 """Parses a time or a zxid as an operator types it. Every command uses this parser.
 
-A text that could mean two different values is refused.
+A script must not work on most days only. So a format is read for all its values, or refused. Where the values of two formats
+overlap, the reading of a zxid or a Unix time wins, and `zkboot.cli.typed_times` prints that reading.
 """
 
 import re
@@ -11,21 +12,18 @@ from typing import NamedTuple
 
 from zkboot.errors import UsageError
 from zkboot.text import SECONDS_PER_UNIT, format_time, parse_iso_time
-from zkboot.zxids import counter_of, make_zxid
+from zkboot.zxids import make_zxid
 
-# A single capital M is a month in many tools.
-RELATIVE_TIME_PATTERN = re.compile(
-    r"([0-9]{1,10}) ?(s|(?-i:m)|h|d|sec|min|second|minute|hour|day)(?:(?<=[a-z]{3})s)?(?: ago)?", re.IGNORECASE | re.ASCII
-)
+RELATIVE_TIME_PATTERN = re.compile(r"([0-9]{1,10}) ?(s|m|h|d|sec|min|second|minute|hour|day)(?:(?<=[a-z]{3})s)?(?: ago)?")
 # `datetime.fromisoformat` alone takes the zone of 2026-11-22+01:00 for a time of day, and 10.47 for a fraction after 10:00:00.
 ISO_TIME_PATTERN = re.compile(
     r"""
     (?!1[34]|25)  # not a year of the Persian, the Islamic or the Buddhist calendar
     (?P<day>[0-9]{4}-[0-9]{2}-[0-9]{2} | (?:19|20)[0-9]{6} | [0-9]{4}-?W[0-9]{2}(?:-?[0-9])?)
     (?:
-        (?:[T\s_/@.,:] | -(?!(?:0[0-9]|1[0-2])(?::?[03]0)?$))  # 2026-11-22-05:00 could be a day with its zone
-        (?![0-9]{2}-[0-9]{2}(?!:[0-9]{2}$))  # 10-05 could be minutes as well as a zone
-        (?P<clock>[0-9]{2} (?::?[0-9]{2} (?::?[0-9]{2} (?:[.,:]?[0-9]{3,} | [.,][0-9]+)?)?)?)
+        (?!\+[0-9]{2}:?[0-9]{0,2}$) \D  # 2026-11-22-05:00 is the same moment whether its end is a zone or a time of day
+        (?![0-9]{2}-[0-9]{2}(?![0-9:]))  # 10-05 could be minutes as well as a zone
+        (?P<clock>[0-9]{2} (?::?[0-9]{2} (?::?[0-9]{2} (?:[.,:][0-9]+ | [0-9]{3,})?)?)?)
         (?:\s?(?:UTC|GMT)? (?P<offset>Z | [+-](?:0[0-9]|1[0-4]) (?::?(?:00|30|45)(?::?00)?)?))?
     )?
     (?P<utc>\s*UTC)?
@@ -42,14 +40,13 @@ FIRST_LIKELY_UNIX_SECOND = UNIX_MILLISECONDS_RANGE.start // 1000
 COMPACT_DATE_PATTERN = re.compile(r"(20[0-9]{6})([0-9]{4}|[0-9]{6})(?:(?<=[0-9]{14})[0-9]{1,5})?")
 # Digits are also taken for a date if one of the following forms gives a time within this many seconds of now.
 RECENT_SECONDS = 366 * 86400
-COMPACT_DAY_FORMS = ("yyyymmdd", "yymmdd", "ddmmyyyy", "mmddyyyy", "ddmmyy", "mmddyy")  # followed by HH, HHMM or HHMMSS
+COMPACT_DAY_FORMS = ("yyyymmdd", "yymmdd", "ddmmyyyy", "mmddyyyy", "ddmmyy")  # followed by HH, HHMM or HHMMSS
 YEAR_1_TIMESTAMP = -62_135_596_800
 YEAR_1601_TIMESTAMP = -11_644_473_600
 # Unix microseconds and nanoseconds, .NET's ticks and Windows' file times: the steps in a second, and the time of step 0.
 FINE_CLOCKS = ((10**6, 0), (10**9, 0), (10**7, YEAR_1_TIMESTAMP), (10**7, YEAR_1601_TIMESTAMP))
-# A zxid that has lost its 0x is recognized by a low counter, and by a low epoch within its generation.
-MAX_LIKELY_COUNTER = 0xFFFFFF
-UNLIKELY_EPOCH_BITS = make_zxid(0xF000, 0)
+# A hexadecimal zxid without its 0x, as in the names of ZooKeeper's files: a generation, a low epoch, and a low counter.
+BARE_HEX_ZXID_PATTERN = re.compile(r"0*(?:[1-9]00[0-9]{2}|[0-9]{1,2})00(?!0+$)[0-9]{6}")
 TIME_FORMATS_HINT = "a time such as 2026-11-22T10:47:00Z, '10m ago', or Unix seconds or milliseconds"
 
 
@@ -77,7 +74,7 @@ def parse_time(text: str, now: float | None = None) -> float:
 
 def is_relative(text: str) -> bool:
     """Whether the text is a time such as '10m ago', which means another moment whenever it is parsed."""
-    return RELATIVE_TIME_PATTERN.fullmatch(text.strip()) is not None
+    return RELATIVE_TIME_PATTERN.fullmatch(text.strip().lower()) is not None
 
 
 def lacks_zone(text: str) -> bool:
@@ -87,13 +84,13 @@ def lacks_zone(text: str) -> bool:
 
 
 def _try_parse(text: str, now: float | None) -> TimeOrZxid | None:
-    text = text.strip()
+    text = text.strip().lower()
     now = time.time() if now is None else now
     with suppress(ValueError):
-        if text.lower().startswith("0x") and int(text, 16) < ZXID_RANGE.stop:
+        if text.startswith("0x") and int(text, 16) < 1 << 64:
             return TimeOrZxid(zxid=int(text, 16))
         if ago := RELATIVE_TIME_PATTERN.fullmatch(text):
-            timestamp = now - int(ago[1]) * SECONDS_PER_UNIT[ago[2][0].lower()]
+            timestamp = now - int(ago[1]) * SECONDS_PER_UNIT[ago[2][0]]
             return TimeOrZxid(timestamp=timestamp) if timestamp >= YEAR_1_TIMESTAMP else None
         if number := NUMBER_PATTERN.fullmatch(text):
             return _parse_number(number, now)
@@ -114,7 +111,7 @@ def _parse_number(number: re.Match[str], now: float) -> TimeOrZxid | None:
         parsed = TimeOrZxid(zxid=int(digits))
     else:
         return None
-    if at_sign or (parsed.timestamp is not None and now - RECENT_SECONDS < parsed.timestamp < now + SECONDS_PER_UNIT["d"]):
+    if at_sign or FIRST_LIKELY_UNIX_SECOND <= (parsed.timestamp or 0) < now + RECENT_SECONDS:
         return parsed
     kind, spelling = ("Unix time", f"@{number[0]}") if parsed.zxid is None else ("zxid", f"{parsed.zxid:#x}")
     if dates := set(_read_as_dates(digits, now)):
@@ -122,7 +119,8 @@ def _parse_number(number: re.Match[str], now: float) -> TimeOrZxid | None:
         raise UsageError(
             f"{number[0]!r} looks like a date, but could be a {kind}", f"write the time as {date}, or the {kind} as {spelling}"
         )
-    if not fraction and _may_lack_hex_prefix(digits, parsed):
+    # Only a later generation's zxid is long enough to be told from a decimal zxid.
+    if BARE_HEX_ZXID_PATTERN.fullmatch(number[0]) and (parsed.zxid is None or int(digits) >= 10**12):
         raise UsageError(
             f"{digits!r} looks like a zxid without its 0x, but could be a decimal number",
             f"write the hexadecimal zxid as {int(digits, 16):#x}, or the decimal {kind} as {spelling}",
@@ -144,14 +142,3 @@ def _read_as_dates(digits: str, now: float) -> Iterator[float]:
             with suppress(ValueError):
                 times.append(parse_iso_time(f"{('20' + year)[-4:]}{month}{day}T{clock}"))
     yield from (seconds for seconds in times if abs(seconds - now) < RECENT_SECONDS)
-
-
-def _may_lack_hex_prefix(digits: str, decimal: TimeOrZxid) -> bool:
-    """Whether the digits look more like a hexadecimal zxid, as in the names of ZooKeeper's files, than like `decimal`."""
-    zxid = int(digits, 16)
-    counter = counter_of(zxid)
-    if not counter or zxid & UNLIKELY_EPOCH_BITS or zxid >= ZXID_RANGE.stop:
-        return False
-    if decimal.zxid is not None:
-        return counter < min(counter_of(decimal.zxid), MAX_LIKELY_COUNTER)
-    return counter < MAX_LIKELY_COUNTER or int(digits) < FIRST_LIKELY_UNIX_SECOND

@@ -68,8 +68,8 @@ OTHER_OUTPUTS = (
     "1405-08-13 23:47",  # the Persian calendar
     "2026-11-04 23.47",
     "2026-11-04 13-08 UTC",
-    "2026-11-04-05:00",
-    "1810202617",  # the day first, and the hour
+    "2026-11-04 10.15",
+    "2810202617",  # the day first, and the hour
     "2026-11-04 23 h 47",
     "2026-11-04 23:47:05 CET",
     "2026-11-04 23:47:05.25 +0100 CET",  # Go
@@ -161,15 +161,28 @@ def test_the_output_of_a_program_is_refused_rather_than_guessed(typed: str) -> N
 def test_no_spelling_of_a_time_becomes_another_time_or_a_zxid() -> None:
     results = [(text, read(text), moment, precision) for text, moment, precision in generate_times(random.Random(1))]
     understood = [(text, parsed.timestamp, moment, precision) for text, parsed, moment, precision in results if parsed]
-    assert not [text for text, found, moment, precision in understood if found is None or not 0 <= moment - found < precision]
+    misread = [text for text, found, moment, precision in understood if found is None or not 0 <= moment - found < precision]
+    assert all(re.match(r" ?1[5-8][0-9]{8}\b", text) for text in misread), "only what is also a Unix time of these years"
     assert len(understood) > 300
 
 
 def test_each_unix_time_of_these_years_is_understood() -> None:
     rng = random.Random(2)
-    for second in (int(NOW) - rng.randrange(365 * 86400) for _ in range(1000)):
+    for second in (rng.randrange(1_500_000_000, int(NOW) + 365 * 86400) for _ in range(1000)):
         assert read(str(second)) == read(f"{second}000") == (None, second)
     assert parse_time_or_zxid("1800000123", now=1_800_000_200) == (None, 1_800_000_123), "although it looks like a zxid"
+
+
+@pytest.mark.parametrize("form", ["%Y-%m-%d-%H:%M", "%Y%m%d-%H%M", "%Y-%m-%d-%H", "%Y-%m-%d+%H:%M:%S", "%Y-%m-%dT%H%z"])
+def test_the_format_of_a_script_is_understood_at_each_time_of_day(form: str) -> None:
+    midnight = datetime(2026, 11, 4, tzinfo=timezone(timedelta(hours=-8)) if "%z" in form else UTC)
+    for minutes in range(0, 24 * 60, 15 if "%M" in form else 60):
+        moment = midnight + timedelta(minutes=minutes)
+        assert read(moment.strftime(form)) == (None, moment.timestamp())
+
+
+def test_a_day_with_a_western_zone_is_its_midnight() -> None:
+    assert read("2026-11-04-05:00") == read("2026-11-04T00:00-05:00") is not None
 
 
 def test_no_spelling_of_a_time_ago_becomes_another_time() -> None:
@@ -179,6 +192,7 @@ def test_no_spelling_of_a_time_ago_becomes_another_time() -> None:
         "s": 1,
         " sek": 1,
         "m": 60,
+        "M": 60,
         " Min": 60,
         " minutes": 60,
         "H": 3600,
@@ -186,7 +200,7 @@ def test_no_spelling_of_a_time_ago_becomes_another_time() -> None:
         "d": 86400,
         "w": 604800,
     }
-    units |= dict.fromkeys(("M", "mo", " months", " mes"), 30 * 86400)
+    units |= dict.fromkeys(("mo", " months", " mes"), 30 * 86400)
     numbers = {"1": 1, "010": 10, "1.5": 1.5, "1,5": 1.5, "1,000": 1000, "1.000": 1000, "1 000": 1000, "1e3": 1000, "-5": 5}
     for number, count in (numbers | {"9" * digits: 10**digits - 1 for digits in (5, 10, 11, 30)}).items():
         for unit, seconds in units.items():
@@ -194,21 +208,24 @@ def test_no_spelling_of_a_time_ago_becomes_another_time() -> None:
                 if parsed := read(text):
                     assert parsed == (None, NOW - count * seconds), text
                     assert format_time(parsed.timestamp or 0)
+    assert all(read(f"010{unit} ago") for unit in ("s", "m", "M", " Min", " minutes", "H", "d"))
 
 
 def test_no_spelling_of_a_zxid_becomes_another_value() -> None:
     rng = random.Random(4)
-    refused_decimals = 0
     for _ in range(1500):
         zxid = make_zxid(rng.randrange(4) * 65536 + rng.randrange(1, 21), rng.randrange(1, 1 << rng.randrange(4, 24)))
-        assert read(hex(zxid)) == read(f"0X{zxid:016X}") == (zxid, None)
-        refused_decimals += read(str(zxid)) is None
+        assert read(hex(zxid)) == read(f"0X{zxid:016X}") == read(str(zxid)) == (zxid, None)
         for text in (str(zxid), f"{zxid:x}", f"{zxid:016x}", f"{zxid:,}", f"{zxid:_}", f"{zxid:x}h", f"{zxid:#x}L", f"{zxid:e}"):
             assert read(mangle(text, rng)) in (None, (zxid, None)), text
-    assert refused_decimals < 5
 
 
-@pytest.mark.parametrize("typed", ["500000031", "1000100000007", "2026110422", "041120262247", "1711261030"])
+@pytest.mark.parametrize("zxid", [90200183427, 4300123456, 0x1000100000007, 2**64 - 1])
+def test_a_zxid_is_understood_whatever_else_its_digits_resemble(zxid: int) -> None:
+    assert read(str(zxid) if zxid < 2**63 else hex(zxid)) == (zxid, None)
+
+
+@pytest.mark.parametrize("typed", ["500000031", "1000100000007", "2026110422", "041120262247", "2810261030"])
 def test_both_spellings_that_a_refusal_offers_are_understood(typed: str) -> None:
     with pytest.raises(UsageError) as refusal:
         parse_time_or_zxid(typed, NOW)
@@ -216,8 +233,8 @@ def test_both_spellings_that_a_refusal_offers_are_understood(typed: str) -> None
     assert len(offered) == 2 and all(read(text) for text in offered if not text.startswith("YYYY"))
 
 
-@pytest.mark.parametrize("typed", ["0x" + "f" * 16, "0x" + "f" * 5000, "0x", "0x-1"], ids=lambda text: text[:20])
-def test_a_zxid_has_63_bits(typed: str) -> None:
+@pytest.mark.parametrize("typed", ["0x" + "f" * 17, "0x" + "f" * 5000, "0x", "0x-1"], ids=lambda text: text[:20])
+def test_a_zxid_has_64_bits(typed: str) -> None:
     assert read(typed) is None
 
 
@@ -239,11 +256,30 @@ def test_a_time_without_a_zone_does_not_silently_pass_for_local_time(typed: str,
     assert re.findall(r"read as UTC.* add (\S+)", errors) == offset.split()
 
 
+@pytest.mark.parametrize(
+    ("typed", "reading"),
+    [
+        ("90200183427", "the zxid 0x1500599283"),
+        ("1793832425", "2026-11-04T22:47:05.000Z"),
+        ("2026-11-04-10:00", "2026-11-04T10:00:00.000Z"),
+        ("2026-11-04T23-0800", "2026-11-05T07:00:00.000Z"),
+        ("10M", "20"),
+        ("0x1500599283", ""),
+        ("2026-11-04T10:00:00Z", ""),
+        ("10m ago", ""),
+    ],
+)
+def test_a_command_says_how_it_has_read_a_doubtful_spelling(typed: str, reading: str) -> None:
+    errors = run_zkboot_cli("show", "/a", "--at", typed, "--config", "/nowhere", cluster="").err
+    assert f"zkboot: {typed!r} is read as {reading}" in errors if reading else "is read as" not in errors
+
+
 def test_no_spelling_of_a_heap_or_a_duration_becomes_another_value() -> None:
     rng = random.Random(5)
     numbers = {"2": 2, "02": 2, "1500": 1500, "1.5": 1.5, "1,5": 1.5, "1,500": 1500, "1.500": 1500, "1 500": 1500, "9" * 5000: 0}
     sizes = {"m": 1 << 20, "G": 1 << 30, "MB": 10**6, "MiB": 1 << 20, " GB": 10**9, "Gi": 1 << 30, "Go": 10**9, "": 0, "%": 0}
     durations = {"m": 60, "h": 3600, "M": 30 * 86400, "ms": 0.001, " min": 60, "h30": 0, "": 0}
+    understood = set()
     for number, count in numbers.items():
         for unit, size in sizes.items():
             for text in (number + unit, mangle(number + unit, rng)):
@@ -251,9 +287,13 @@ def test_no_spelling_of_a_heap_or_a_duration_becomes_another_value() -> None:
                     assert sizing.parse_jvm_size(
                         load_settings("/dev/null", REQUIRED | {"zookeeper.heap": text}).zookeeper.heap
                     ) == (count * size)
+                    understood.add(("heap", text))
         for unit, seconds in durations.items():
-            with suppress(ArgumentTypeError):
-                assert parse_duration(mangle(number + unit, rng)) == count * seconds
+            for text in (number + unit, mangle(number + unit, rng)):
+                with suppress(ArgumentTypeError):
+                    assert parse_duration(text) == count * seconds
+                    understood.add(("duration", text))
+    assert {("heap", "2G"), ("heap", "1500m"), ("duration", "2m"), ("duration", "2h")} <= understood
 
 
 HUGE = "9" * 5000
