@@ -9,6 +9,7 @@ deleted one. So a write of a parameter ends only when SSM shows it, and a read c
 import time
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from typing import Any, NamedTuple
 
 from botocore.exceptions import ClientError
@@ -23,6 +24,8 @@ CONFLICT_BACKOFF_SECONDS = (0.05, 0.1, 0.2, 0.4)
 MAX_OBJECT_BYTES = 32 << 20
 # The delays before each further read of a parameter, while SSM's answers are late.
 LATE_READ_BACKOFF_SECONDS = (0.1, 0.2, 0.4, 0.8, 1.5, 3.0, 3.0, 3.0, 3.0)
+# The delays before each further write of a parameter. By default, SSM takes three writes a second from a whole account.
+THROTTLED_WRITE_BACKOFF_SECONDS = (1.0, 2.0, 4.0, 8.0)
 
 
 class _Parameter(NamedTuple):
@@ -55,25 +58,16 @@ class S3Store:
     def put(self, key: str, body: bytes, if_match: str | None) -> str:
         condition = {"IfNoneMatch": "*"} if if_match is None else {"IfMatch": if_match}
         with translate_aws_errors("s3:PutObject", self._format_s3_url(key)):
+            put = partial(
+                self._s3_client.put_object, Bucket=self._bucket, Key=key, Body=body, ContentType="application/json", **condition
+            )
             try:
-                return self._put_with_conflict_retries(
-                    Bucket=self._bucket, Key=key, Body=body, ContentType="application/json", **condition
-                )
+                return str(_retry_on("ConditionalRequestConflict", CONFLICT_BACKOFF_SECONDS, put)["ETag"])
             except ClientError as error:
                 # If the object no longer exists, S3 answers a write with If-Match with 404.
                 if get_error_code(error) in ("PreconditionFailed", "NoSuchKey"):
                     raise StaleState(f"{self._format_s3_url(key)} was changed by another node; reading it again") from error
                 raise
-
-    def _put_with_conflict_retries(self, **parameters: Any) -> str:
-        for delay in CONFLICT_BACKOFF_SECONDS:
-            try:
-                return str(self._s3_client.put_object(**parameters)["ETag"])
-            except ClientError as error:
-                if get_error_code(error) != "ConditionalRequestConflict":
-                    raise
-            time.sleep(delay)
-        return str(self._s3_client.put_object(**parameters)["ETag"])
 
     def list(self, prefix: str) -> tuple[ListingEntry, ...]:
         with translate_aws_errors("s3:ListBucket", self._format_s3_url(prefix)):
@@ -116,7 +110,8 @@ class S3Store:
         with translate_aws_errors("ssm:PutParameter", f"the parameter {name}"):
             tier = "Intelligent-Tiering"  # the free tier, unless a company's large CA makes the value longer than 4 KB
             ssm = self._clients.get_client("ssm")
-            version = ssm.put_parameter(Name=name, Value=value, Type="SecureString", Overwrite=True, Tier=tier)["Version"]
+            put = partial(ssm.put_parameter, Name=name, Value=value, Type="SecureString", Overwrite=True, Tier=tier)
+            version = _retry_on("ThrottlingException", THROTTLED_WRITE_BACKOFF_SECONDS, put)["Version"]
         if read_back:
             self._wait_until_shown(name, lambda shown: shown is not None and shown.version >= version)
 
@@ -160,3 +155,15 @@ class S3Store:
 
     def _format_s3_url(self, key: str) -> str:
         return f"s3://{self._bucket}/{key}"
+
+
+def _retry_on(error_code: str, delays: tuple[float, ...], call: Callable[[], Any]) -> Any:
+    """Return the call's answer. While AWS answers with this error, repeat the call after each of the delays."""
+    for delay in delays:
+        try:
+            return call()
+        except ClientError as error:
+            if get_error_code(error) != error_code:
+                raise
+        time.sleep(delay)
+    return call()
