@@ -50,9 +50,9 @@ def backup(options: Namespace) -> int:
     A backup contains the newest complete snapshot and the transaction logs after it. It delays no client's write. With
     backup.mode = cold, this node's server is stopped during the backup, provided that the other members keep the quorum.
 
-    If nothing was written since the newest backup, the command only marks that backup as still current. If there is no quorum,
-    the command still makes a backup, and marks it as made without a quorum. It skips this backup if the newest backup is newer
-    than this node's data.
+    If nothing was written since the newest backup, and that backup can be read, the command only marks it as still current. If
+    there is no quorum, the command still makes a backup, and marks it as made without a quorum. It skips this backup if the
+    newest backup is newer than this node's data.
     """
     settings = load_command_settings(options)
     is_hot = settings.backup.mode == "hot"  # a cold backup stops the server, so it must be quick

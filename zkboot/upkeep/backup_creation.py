@@ -181,6 +181,9 @@ def confirm_existing_backup_suffices(
         ):
             log(f"nothing was written since backup {entry.name}, but a new backup is made: Object Lock protects only new copies")
             return False
+        if has_same_data and entry.verified_at is not None and (problem := _find_read_problem(repository, entry)):
+            log(f"nothing was written since backup {entry.name}, but a new backup is made: it cannot be read ({problem})")
+            return False
         is_ahead = node.quorum is None and (manifest.generation, manifest.epoch, manifest.last) > local_position
         try:
             if (has_same_data or is_ahead) and entry.verified_at is None:
@@ -200,6 +203,15 @@ def confirm_existing_backup_suffices(
         if has_same_data or is_ahead or entry.verified_at is not None:
             return has_same_data or is_ahead
     return False
+
+
+def _find_read_problem(repository: BackupRepository, entry: BackupEntry) -> str:
+    """Return why the beginning of a backup's tarball cannot be read, as after a lifecycle rule has archived it; else ""."""
+    try:
+        next(repository.read_tarball(entry.name), b"")
+    except (DamagedData, UnknownFact) as error:
+        return str(error)
+    return ""
 
 
 def mark_current_if_proven(repository: BackupRepository, node: NodeFacts, newest: Manifest, log: LogCallback) -> None:

@@ -3,6 +3,7 @@
 import json
 import os
 import threading
+from collections.abc import Iterator
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -36,6 +37,23 @@ def test_the_first_backup_may_be_a_snapshot_alone_and_the_next_needs_a_write(mem
     member.write()
     assert member.run(tasks.run_manual_backup) == [0, 1]
     assert not member.stops
+
+
+@pytest.mark.parametrize("error", [UnknownFact("InvalidObjectState"), DamagedData("the tarball does not exist")], ids=str)
+def test_a_backup_that_cannot_be_read_does_not_stay_current(
+    member: Member, monkeypatch: pytest.MonkeyPatch, error: Exception
+) -> None:
+    assert member.run(tasks.run_manual_backup) == [0]
+    read, archived = member.bucket.read, {key for key in member.bucket.objects if key.endswith(TARBALL_SUFFIX)}
+
+    def read_unless_archived(key: str) -> Iterator[bytes]:
+        if key in archived:
+            raise error
+        return read(key)
+
+    monkeypatch.setattr(member.bucket, "read", read_unless_archived)
+    assert member.run(tasks.run_manual_backup) == [0, 0] and any(str(error) in line for line in member.said)
+    assert member.run(tasks.run_manual_backup) == [0, 0], "the new backup stays current"
 
 
 def test_a_cold_backup_starts_the_server_again_also_if_it_fails(member: Member) -> None:
