@@ -8,7 +8,7 @@ import pytest
 from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET
 from tests.lab.manual import code_blocks
 from tests.lab.programs import require_program, run_program
-from tests.lab.terraform import CHECKOUT, MODULE_DIR, Stack, hcl_blocks
+from tests.lab.terraform import CHECKOUT, MODULE_DIR, Stack, hcl_blocks, hcl_resources
 from tests.terraform.account import REGION, open_account
 
 EXAMPLE = "examples/two-regions"
@@ -35,6 +35,13 @@ def test_the_copy_bucket_admits_both_regions_and_nothing_else_depends_on_product
     assert only_block("module", "production").keys() == only_block("module", "recovery").keys()
     for folder in ("recovery", "ensemble"):
         assert providers[0]["region"] not in (MODULE_DIR / EXAMPLE / folder / "main.tf").read_text()
+
+
+def test_the_role_on_call_gets_each_part_of_the_rescuers_policy() -> None:
+    resources = hcl_resources(MODULE_DIR / EXAMPLE / "ensemble")
+    parts, attachments = resources["aws_iam_policy.rescuer"], resources["aws_iam_role_policy_attachment.oncall"]
+    assert "policies.rescuer" in parts["policy"] and f"index % {parts['count']} == count.index" in parts["policy"]
+    assert attachments["count"] == parts["count"] and "aws_iam_policy.rescuer[count.index].arn" in attachments["policy_arn"]
 
 
 def read_launch_command() -> list[str]:

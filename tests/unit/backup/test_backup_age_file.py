@@ -21,8 +21,9 @@ def test_what_was_seen_is_read_again(tmp_path: Path) -> None:
 def test_that_there_is_none_is_known_since_it_was_first_seen(tmp_path: Path) -> None:
     state = str(tmp_path)
     age_file.write_newest_backup(state, NewestBackup(None, 5.0, 5.0))
-    age_file.write_newest_backup(state, NewestBackup(None, 9.0, 9.0))
-    assert age_file.read_newest_backup(state) == NewestBackup(None, 5.0, 9.0)
+    for now in (7.0, 9.0):
+        age_file.write_newest_backup(state, NewestBackup(None, now, now))
+        assert age_file.read_newest_backup(state) == NewestBackup(None, 5.0, now)
     age_file.write_newest_backup(state, NewestBackup("20261122T104700Z", 8.0, 11.0))
     age_file.write_newest_backup(state, NewestBackup(None, 12.0, 12.0))
     assert age_file.read_newest_backup(state) == NewestBackup(None, 12.0, 12.0)

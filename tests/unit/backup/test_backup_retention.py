@@ -52,6 +52,8 @@ def test_the_newest_verified_and_all_after_it_are_kept(entries: tuple[BackupEntr
 
 
 @given(catalogues(), rules)
+@example((entry(1000), entry(999, damaged=True), entry(1)), RetentionRules(keep_monthly=3))
+@example((entry(50), entry(49, verified=False), entry(1)), RetentionRules(keep_daily=3))
 def test_each_rule_holds_whatever_the_others_are(entries: tuple[BackupEntry, ...], asked: RetentionRules) -> None:
     left = set(after(entries, asked))
     found = verified_of(entries)
