@@ -15,7 +15,7 @@ from tests.lab.servers import PASSWORD, Machine, open_machines
 from zkboot.backup import progress
 from zkboot.errors import EndedBySignal, StaleState, UsageError, ZkbootError
 from zkboot.operator.preconditions import CommandRefused
-from zkboot.restore import deletion_undo, live_subtree, subtree_restore, znode_deletion
+from zkboot.restore import live_subtree, subtree_restore, undo_commands, znode_deletion
 from zkboot.restore.subtree_diff import SubtreePlan, ZnodeChange
 from zkboot.restore.subtree_restore import LiveEnsemble, PastSubtree, validate_path
 from zkboot.stream import point_in_time
@@ -251,7 +251,7 @@ def test_a_deletion_and_its_undo_name_the_ephemeral_znodes(server: Machine, monk
 
 def test_the_run_that_finishes_a_deletion_also_prints_the_undo_of_its_beginning(server: Machine) -> None:
     def begin() -> list[int]:
-        said = " ".join(deletion_undo.begin_deletion(session, znode_deletion.read_subtree(session, "/jobs")))
+        said = " ".join(undo_commands.begin_deletion(session, znode_deletion.read_subtree(session, "/jobs")))
         return [int(zxid, 16) for zxid in re.findall("--before (0x[0-9a-f]+)", said)]
 
     with client(server) as app, living(server).open_session() as session:
@@ -262,7 +262,7 @@ def test_the_run_that_finishes_a_deletion_also_prints_the_undo_of_its_beginning(
         deleted = app.exists("/jobs").pzxid
         own_point, earlier_point = begin()
         assert created < earlier_point <= deleted < own_point
-        deletion_undo.end_deletion(session, znode_deletion.read_subtree(session, "/jobs"))
+        undo_commands.end_deletion(session, znode_deletion.read_subtree(session, "/jobs"))
         assert not session.client.get_children("/zkboot")
 
 

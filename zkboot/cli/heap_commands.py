@@ -117,7 +117,7 @@ def delete(options: Namespace) -> int:
     undoes the first run.
     """
     from zkboot.backup import progress
-    from zkboot.restore import deletion_undo, znode_deletion
+    from zkboot.restore import undo_commands, znode_deletion
     from zkboot.restore.subtree_restore import LiveEnsemble
 
     path = _parse_path_to_delete(options)
@@ -136,12 +136,12 @@ def delete(options: Namespace) -> int:
     enable_progress_bar(options)
     with ensemble.open_session() as session:
         znode_deletion.require_same_znode(session, subtree)
-        for undo in deletion_undo.begin_deletion(session, subtree):
+        for undo in undo_commands.begin_deletion(session, subtree):
             if settings.backup.stream != "off":
                 log(undo)
         with progress.show_progress_bar("deleting", subtree.znode_count, "znodes") as advance_progress:
             ephemeral_count = znode_deletion.delete_subtree(session, path, advance_progress)
-        deletion_undo.end_deletion(session, subtree)
+        undo_commands.end_deletion(session, subtree)
     advice = f"; restart the clients of its ephemeral znodes ({ephemeral_count:,}), which no undo brings back"
     log(f"deleted {description}{advice if ephemeral_count else ''}")
     return EXIT_DONE
@@ -149,10 +149,10 @@ def delete(options: Namespace) -> int:
 
 def _read_losses(session: "Session", subtree: "Subtree", settings: Settings) -> tuple[str, list[str]]:
     """Return what the undo will not bring back: the sentences about the ephemeral znodes, and all other problems."""
-    from zkboot.restore import deletion_undo, znode_deletion
+    from zkboot.restore import undo_commands, znode_deletion
 
     survey = znode_deletion.survey_subtree(session, subtree.path)
     with files.os_errors_as_unknown_fact():
-        memory_problem = deletion_undo.find_memory_problem(subtree, survey, memory_limit.read_limit_bytes(settings))
-    bucket_problem = deletion_undo.find_bucket_problem(session, open_backup_buckets(settings).primary)
+        memory_problem = undo_commands.find_memory_problem(subtree, survey, memory_limit.read_limit_bytes(settings))
+    bucket_problem = undo_commands.find_bucket_problem(session, open_backup_buckets(settings).primary)
     return znode_deletion.describe_ephemerals(survey), list(filter(None, (bucket_problem, memory_problem)))

@@ -11,6 +11,7 @@ from typing import NamedTuple
 from zkboot.cli.command_hints import NO_REWRITING, HintRewriter
 from zkboot.restore.history_reader import ZnodeEvent, ZnodeHistory
 from zkboot.restore.stream_coverage import StreamGap
+from zkboot.restore.subtree_restore import PROTECTED_PATHS, format_restore_command, is_in_any_subtree
 from zkboot.restore.tree_usage import UsageReport
 from zkboot.stream.point_in_time import RestoreChain, describe_gap
 from zkboot.text import escape_unprintable, format_duration, format_size, format_table, format_time_with_ms, quote_for_shell
@@ -25,6 +26,7 @@ DELETION_CAUSES = {
     "session ended": "by the server itself: the session {session} had ended",
     "recovery": "by zkboot: a recovery ended all sessions",
 }
+EPHEMERAL_CAUSES = ("session ended", "recovery")
 
 
 class PastZnode(NamedTuple):
@@ -67,15 +69,18 @@ def format_history(history: ZnodeHistory, below: bool, hints: HintRewriter = NO_
 
 
 def _suggest_restore_points(history: ZnodeHistory, hints: HintRewriter) -> Iterator[str]:
-    """Yield the commands that show the znode before its last change and before its last deletion, and the doubts about them."""
+    """Yield the commands that show and restore the znode before its last change and its last deletion, and the doubts."""
 
-    def suggest(change: str, path: str, zxid: int) -> str:
-        return f"As it was before {change}: " + hints.rewrite_text(f"zkboot show {quote_for_shell(path)} --before 0x{zxid:x}")
+    def suggest(change: str, event: ZnodeEvent, zxid: int) -> Iterator[str]:
+        show = f"zkboot show {quote_for_shell(event.path)} --before 0x{zxid:x}"
+        yield f"As it was before {change}: {hints.rewrite_text(show)}"
+        if _can_be_restored(event, hints):
+            yield f"To bring that back, with its subtree: {hints.rewrite_text(format_restore_command(event.path, zxid))}"
 
     last_event = history.events[-1]
     is_last_deletion = history.last_deletion is not None and history.last_deletion[0] == last_event
     if last_event.action != "created" and not is_last_deletion:
-        yield suggest("the last change", last_event.path, last_event.zxid)
+        yield from suggest("the last change", last_event, last_event.zxid)
     if history.last_deletion is None:
         return
     deletion, found = history.last_deletion
@@ -91,7 +96,13 @@ def _suggest_restore_points(history: ZnodeHistory, hints: HintRewriter) -> Itera
     if found.descendant_count:
         change = f"{_count(found.session_count, 'session')} deleted {'' if deletion.cause else 'it and '}"
         change += f"{_count(found.descendant_count, 'znode')} below it"
-    yield suggest(change, deletion.path, found.first_zxid)
+    yield from suggest(change, deletion, found.first_zxid)
+
+
+def _can_be_restored(event: ZnodeEvent, hints: HintRewriter) -> bool:
+    """Whether `restore --path` fits. It reads only the cluster's first bucket, and brings no ephemeral znode back."""
+    reads_elsewhere = hints.location_flags or hints.copies
+    return not (reads_elsewhere or event.cause in EPHEMERAL_CAUSES or is_in_any_subtree(event.path, PROTECTED_PATHS))
 
 
 def _count(number: int, noun: str) -> str:

@@ -95,8 +95,9 @@ def restore(options: Namespace) -> int:
     """Restore the cluster or one path (point-in-time recovery).
 
     With --path, the command brings back one znode and everything below it, and no server stops. It shows how these znodes have
-    changed since the restore point, which you give with --before. It asks you to confirm, and writes the differences into the
-    ensemble. Ephemeral znodes do not come back: the command names them, and you must restart their clients.
+    changed since the restore point, which you give with --before. It asks you to confirm, prints the command that undoes the
+    restore, and writes the differences into the ensemble. Ephemeral znodes do not come back: the command names them, and you must
+    restart their clients.
 
     If a client changes one of these znodes meanwhile, the command stops. Up to 1 MB is written in one transaction. A larger
     subtree is written in parts, and the parts that are already written stay if the command stops. A second run continues the
@@ -216,7 +217,7 @@ def _export_to_folder(options: Namespace) -> int:
 
 
 def _restore_subtree(options: Namespace, settings: Settings) -> int:
-    from zkboot.restore import subtree_restore
+    from zkboot.restore import subtree_restore, undo_commands
 
     if options.before is None:
         raise UsageError("--path needs --before", "add a time such as --before '10m ago'; `zkboot history PATH` has the changes")
@@ -250,9 +251,15 @@ def _restore_subtree(options: Namespace, settings: Settings) -> int:
             comparison.plan.deletions,
         )
     ]
+    log = make_logger(options)
+    with report_nothing_done_on_signal(), live_ensemble.open_session() as session:
+        if problem := undo_commands.find_bucket_problem(session, open_backup_buckets(settings).primary):
+            log(f"WARNING: {problem}")
     effect = "writes this into the ensemble, which keeps serving"
     confirm_with_cluster_name(options, settings, effect, f"{comparison.past.last_zxid} {paths}", comparison.past.last_zxid)
-    subtree_restore.apply_subtree_plan(live_ensemble, comparison.plan, make_logger(options))
+    with report_nothing_done_on_signal(), live_ensemble.open_session() as session:
+        log(undo_commands.describe_undo_of_restore(session, path, comparison.plan))
+    subtree_restore.apply_subtree_plan(live_ensemble, comparison.plan, log)
     subtree_restore.require_lasting(comparison)
-    make_logger(options)(subtree_restore.describe_result(comparison))
+    log(subtree_restore.describe_result(comparison))
     return EXIT_DONE

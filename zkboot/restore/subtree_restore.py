@@ -199,6 +199,11 @@ def format_history_command(path: str) -> str:
     return f"zkboot history {quote_for_shell(path)}"
 
 
+def format_restore_command(path: str, zxid: int) -> str:
+    """Return the command that brings a subtree back as it was before this transaction."""
+    return f"zkboot restore --path {quote_for_shell(path)} --before {zxid:#x}"
+
+
 def znode_exists(session: Session, path: str) -> bool:
     return live_subtree.await_read(session, path, session.client.exists_async(path)) is not None
 

@@ -1,9 +1,12 @@
 """An operator brings back a deleted znode while clients write on."""
 
 import json
+import re
+import shlex
 
+import pytest
 from kazoo.protocol.serialization import Create2
-from kazoo.security import OPEN_ACL_UNSAFE
+from kazoo.security import OPEN_ACL_UNSAFE, READ_ACL_UNSAFE
 
 from tests.lab import ensemble
 from tests.lab.group import Group
@@ -53,3 +56,45 @@ def test_a_parent_that_is_a_container_now_is_not_called_back(zk: Group) -> None:
         assert "is back" not in done.stdout and session.get("/billing")[0] == b"settings"
         session.delete("/billing")
         assert "/billing is back" in typing.zkboot(*asked).stdout
+
+
+@pytest.mark.slow
+def test_the_printed_commands_take_a_restore_back(zk: Group) -> None:
+    typing = zk.followers()[0]
+
+    def type_last_command(output: str) -> str:
+        done = typing.zkboot(*shlex.split(re.findall(r"zkboot ((?:restore|delete) [^`\n]*)", output)[-1]), *CONFIRM)
+        assert done.returncode == 0 and "WARNING" not in done.stdout, done.stdout
+        return done.stdout
+
+    def wait_for_history(path: str, words: str) -> str:
+        return str(zk.wait_until(lambda: words in (told := typing.zkboot("history", path).stdout) and told, "the stream has it"))
+
+    with ensemble.client(zk.leader().address, **zk.client_options) as session:
+
+        def read_tables() -> dict[str, object]:
+            paths = [f"/tables/{name}" for name in session.get_children("/tables")]
+            return {path: (session.get(path)[0], session.get_acls(path)[0]) for path in paths}
+
+        for name in ("changed", "dropped", "locked"):
+            session.create(f"/tables/{name}", b"old", makepath=True)
+        ensure_current_backup(zk, typing)
+        old_tables = read_tables()
+        before = session.set("/tables/changed", b"new").mzxid
+        session.delete("/tables/dropped")
+        session.set_acls("/tables/locked", READ_ACL_UNSAFE)
+        session.create("/tables/added", b"new")
+        new_tables = read_tables()
+
+        # An empty variable has made `/tables/$NAME` mean all tables.
+        restored = type_last_command(f"zkboot restore --path /tables/ --before {before:#x}")
+        assert read_tables() == old_tables | {"/tables/added": new_tables["/tables/added"]}
+        wait_for_history("/tables/changed", f"{session.get('/tables/changed')[1].mzxid:#x}")
+        type_last_command(restored)
+        assert read_tables() == new_tables
+
+        deleted_at = session.get("/tables")[1].pzxid
+        restored = type_last_command(wait_for_history("/tables/dropped", f"--path /tables/dropped --before {deleted_at:#x}"))
+        assert session.get("/tables/dropped")[0] == b"old"
+        type_last_command(restored)
+        assert read_tables() == new_tables

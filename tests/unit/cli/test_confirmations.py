@@ -54,6 +54,7 @@ READINGS = {
     ),
     "restore.subtree_restore.make_past_subtree_reader": None,
     "restore.subtree_restore.compare_with_past": MagicMock(**{"plan.is_empty": False, "past.last_zxid": 4}),
+    "restore.undo_commands.find_bucket_problem": "",
     "restore.znode_deletion.read_subtree": SimpleNamespace(path="/a", czxid=1, znode_count=1),
     "tls.client_trust.read_trust_list": SimpleNamespace(fingerprints={}),
 }
@@ -125,6 +126,15 @@ def test_cleanup_deletes_nothing_if_its_list_has_changed_during_the_question() -
 
 def test_a_rehearsal_does_not_write_a_path_into_the_live_ensemble() -> None:
     assert not has_effect("restore --path /a --before 0x5 --rehearsal")
+
+
+def test_a_restore_warns_before_its_question_and_names_its_undo_before_its_first_write(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    resolve_name("zkboot.restore.undo_commands.find_bucket_problem").return_value = "this change cannot be undone"
+    assert not has_effect("restore --path /a --before 0x5", "staging")
+    assert "WARNING: this change cannot be undone" in capsys.readouterr().out
+    assert has_effect("restore --path /a --before 0x5") and "`zkboot restore --path /a --before 0x6" in capsys.readouterr().out
 
 
 @pytest.mark.parametrize("is_empty", [True, False])

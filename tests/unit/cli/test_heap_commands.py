@@ -10,7 +10,7 @@ import pytest
 from tests.lab.laptop import run_zkboot_cli
 from zkboot.cli import heap_commands
 from zkboot.errors import UnknownFact, UsageError
-from zkboot.restore import deletion_undo, znode_deletion
+from zkboot.restore import undo_commands, znode_deletion
 from zkboot.restore.subtree_restore import LiveEnsemble
 from zkboot.settings.keys import Aws, Node, Settings
 from zkboot.stream import search
@@ -65,11 +65,11 @@ def test_a_znode_that_was_created_again_during_the_question_is_not_deleted(monke
 )
 def test_a_bucket_that_cannot_undo_a_deletion_is_named(found: object, problem: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(search, "find_restore_chain", MagicMock(side_effect=[found]))
-    said = deletion_undo.find_bucket_problem(MagicMock(), MagicMock())
+    said = undo_commands.find_bucket_problem(MagicMock(), MagicMock())
     assert problem in said and bool(said) == bool(problem)
 
 
 @pytest.mark.parametrize(("znode_count", "fits"), [(50_000, True), (1_000_000, False)])
 def test_an_undo_that_the_memory_limit_would_end_is_named(znode_count: int, fits: bool) -> None:
     survey = znode_deletion.Survey(1000, 0, 100_000)
-    assert (not deletion_undo.find_memory_problem(znode_deletion.Subtree("/a", 1, znode_count), survey, 256 << 20)) == fits
+    assert (not undo_commands.find_memory_problem(znode_deletion.Subtree("/a", 1, znode_count), survey, 256 << 20)) == fits

@@ -15,7 +15,7 @@ from zkboot.cli.command_hints import make_hint_rewriter
 from zkboot.errors import EndedBySignal, Halted, StaleState, UnknownFact, ZkbootError
 from zkboot.remote import run_command
 from zkboot.remote.request import QUESTION_PREFIX, CommandResult, Request
-from zkboot.restore import subtree_restore
+from zkboot.restore import subtree_restore, undo_commands
 from zkboot.settings.keys import Aws, Settings
 
 NOW = 1_793_832_425.0
@@ -34,6 +34,8 @@ def member(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(subtree_restore, "compare_with_past", MagicMock(return_value=comparison))
     monkeypatch.setattr(subtree_restore, "make_past_subtree_reader", MagicMock())
     monkeypatch.setattr(subtree_restore, "LiveEnsemble", MagicMock())
+    for name in ("find_bucket_problem", "describe_undo_of_restore"):
+        monkeypatch.setattr(undo_commands, name, MagicMock(return_value=""))
 
 
 def find_advised_flags(errors: str) -> list[str]:

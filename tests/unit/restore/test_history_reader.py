@@ -11,6 +11,7 @@ from tests.lab.zk_data import write_snapshot
 from tests.unit import jute
 from tests.unit.jute import Transaction, create, delete
 from zkboot.cli import history_output
+from zkboot.cli.command_hints import NO_REWRITING, HintRewriter
 from zkboot.restore import history_reader
 from zkboot.stream import segments
 from zkboot.zookeeper.file_formats.transactions import DELETE_CONTAINER
@@ -30,11 +31,11 @@ def history(tmp_path: Path) -> History:
     jute.write_log(tmp_path / "version-2", BACKED_UP - 3, *map(create, ("/shop", "/shop/a", "/shop/b", "/shop/c")))
     back_up_data_dir(bucket, tmp_path)
 
-    def read(*logged: Transaction, below: bool = False) -> str:
+    def read(*logged: Transaction, below: bool = False, hints: HintRewriter = NO_REWRITING) -> str:
         key = segments.build_segment_key(STREAMS_PREFIX, IDENTITY, BACKED_UP, BACKED_UP + len(logged), 1)
         bucket.put(key, segments.encode_segment(jute.pack_log_entries(BACKED_UP + 1, logged)))
         found = history_reader.read_znode_history(make_repository(bucket), IDENTITY.cluster_id, "/shop", below)
-        return history_output.format_history(found, below)
+        return history_output.format_history(found, below, hints)
 
     return read
 
@@ -65,7 +66,25 @@ RECURSIVE_DELETES = {
 @pytest.mark.parametrize("story", RECURSIVE_DELETES)
 def test_the_last_line_names_the_first_deletion(history: History, story: str, below: bool) -> None:
     logged = RECURSIVE_DELETES[story]
-    assert history(*logged, below=below).endswith(f"show /shop --before {BACKED_UP + 1 + logged.index(FIRST):#x}")
+    point = f"/shop --before {BACKED_UP + 1 + logged.index(FIRST):#x}"
+    show, restore = history(*logged, below=below).splitlines()[-2:]
+    assert show.endswith(f"zkboot show {point}") and restore.endswith(f"zkboot restore --path {point}")
+
+
+@pytest.mark.parametrize(
+    ("change", "hints", "ending"),
+    [
+        (jute.set_data("/shop", b"new"), HintRewriter("orders"), "restore --path /shop --before 0x100000005 --cluster orders"),
+        (jute.close_session(3, "/shop"), HintRewriter(), "show /shop --before 0x100000005"),
+        (jute.set_data("/shop", b"new"), HintRewriter(location_flags=(("--of", "other"),)), "0x100000005 --of other"),
+        (jute.set_data("/shop", b"new"), HintRewriter("orders", copies=True), "--cluster orders --copies"),
+    ],
+    ids=["overwritten", "ephemeral", "another cluster", "the copy bucket"],
+)
+def test_a_restore_is_offered_only_if_it_brings_that_version_back(
+    history: History, change: Transaction, hints: HintRewriter, ending: str
+) -> None:
+    assert history(change, hints=hints).endswith(ending)
 
 
 def test_a_clear_case_has_no_doubts(history: History) -> None:

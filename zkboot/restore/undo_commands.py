@@ -1,4 +1,4 @@
-"""The commands that undo `zkboot delete`, and the reasons why they may not bring everything back.
+"""The commands that undo `zkboot delete` and `zkboot restore --path`, and the reasons why they may not bring everything back.
 
 A run that continues an interrupted deletion finds only the rest of the subtree, so its own undo brings back only that rest.
 Therefore a deletion keeps a marker below zkboot's znode until it has finished, where a later run on any member finds it.
@@ -12,6 +12,8 @@ from kazoo.security import READ_ACL_UNSAFE
 
 from zkboot.backup.repository import BackupRepository
 from zkboot.errors import UnknownFact, ZkbootError
+from zkboot.restore.subtree_diff import SubtreePlan
+from zkboot.restore.subtree_restore import format_restore_command
 from zkboot.restore.znode_deletion import Subtree, Survey
 from zkboot.stream import search
 from zkboot.stream.point_in_time import LATEST
@@ -28,12 +30,12 @@ def find_bucket_problem(session: Session, repository: BackupRepository) -> str:
     try:
         chain = search.find_restore_chain(repository, LATEST, identity.cluster_id if identity else "")
     except UnknownFact as error:
-        return f"it is unknown whether this deletion can be undone: {error.problem}"
+        return f"it is unknown whether this change can be undone: {error.problem}"
     except ZkbootError as error:
-        return f"this deletion cannot be undone, unless you first run `zkboot backup`: {error.problem}"
+        return f"this change cannot be undone, unless you first run `zkboot backup`: {error.problem}"
     if chain.age_seconds > MAX_BUCKET_AGE_SECONDS:
         return (
-            f"a restore may bring back only the state of {format_duration(chain.age_seconds)} ago, which is the newest in the"
+            f"the undo may bring back only the state of {format_duration(chain.age_seconds)} ago, which is the newest in the"
             " bucket, unless you first run `zkboot backup`"
         )
     return ""
@@ -52,7 +54,7 @@ def find_memory_problem(subtree: Subtree, survey: Survey, limit_bytes: int) -> s
 
 def begin_deletion(session: Session, subtree: Subtree) -> Iterator[str]:
     """Write the deletion's marker, and yield the sentences with the commands that undo the deletion."""
-    yield f"to undo this, run `{_format_undo(subtree, session.client.last_zxid + 1)}`"
+    yield f"to undo this, run `{format_restore_command(subtree.path, session.client.last_zxid + 1)}`"
     path = _get_marker_path(subtree)
     try:
         with suppress(NoNodeError):  # an operator has deleted a copied /zkboot
@@ -61,7 +63,7 @@ def begin_deletion(session: Session, subtree: Subtree) -> Iterator[str]:
         marker = session.await_result(session.client.get_async(path))[1]
         yield (
             f"an unfinished run began to delete this subtree at {format_time(marker.created)}: if you have not undone that run,"
-            f" the undo also needs `{_format_undo(subtree, marker.czxid)}`, which goes back to that time"
+            f" the undo also needs `{format_restore_command(subtree.path, marker.czxid)}`, which goes back to that time"
         )
 
 
@@ -71,8 +73,13 @@ def end_deletion(session: Session, subtree: Subtree) -> None:
         session.await_result(session.client.delete_async(_get_marker_path(subtree)))
 
 
-def _format_undo(subtree: Subtree, zxid: int) -> str:
-    return f"zkboot restore --path {quote_for_shell(subtree.path)} --before {zxid:#x}"
+def describe_undo_of_restore(session: Session, path: str, plan: SubtreePlan) -> str:
+    """Return the sentence with the command that takes back a restore which has not begun to write."""
+    if any(change.path == path for change in plan.creations):  # no restore can go back to a znode that does not exist
+        return f"to undo this, run `zkboot delete {quote_for_shell(path)}`"
+    session.await_result(session.client.sync_async("/"))  # the answer sets `last_zxid`
+    command = format_restore_command(path, session.client.last_zxid + 1)
+    return f"to undo this, run `{command}{' --delete-newer' if plan.creations else ''}`"
 
 
 def _get_marker_path(subtree: Subtree) -> str:
