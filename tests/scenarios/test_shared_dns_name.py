@@ -21,10 +21,10 @@ def region(stage: Stage) -> Iterator[laptop.StackRegion]:
 
 def forbid_a_region_of_the_zone(region: laptop.StackRegion, zone_id: str) -> faults.Fault:
     """Associate the zone with a third region, in which the account's organization denies the search."""
-    region.client("route53").associate_vpc_with_hosted_zone(HostedZoneId=zone_id, VPC={"VPCRegion": "us-west-2", "VPCId": "vpc"})
+    region.client("route53").associate_vpc_with_hosted_zone(HostedZoneId=zone_id, VPC={"VPCRegion": "ap-south-1", "VPCId": "vpc"})
     denial = faults.Fault(
         lambda _, call, __: faults.error_answer(call, "AccessDenied", "with an explicit deny in a service control policy"),
-        only=lambda environ: "/us-west-2/ec2/" in environ.get("HTTP_AUTHORIZATION", ""),
+        only=lambda environ: "/ap-south-1/ec2/" in environ.get("HTTP_AUTHORIZATION", ""),
     )
     return region.gateway.add(denial)
 
