@@ -11,7 +11,6 @@ from typing import NamedTuple
 from zkboot.cli.command_hints import NO_REWRITING, HintRewriter
 from zkboot.restore.history_reader import ZnodeEvent, ZnodeHistory
 from zkboot.restore.stream_coverage import StreamGap
-from zkboot.restore.subtree_restore import PROTECTED_PATHS, format_restore_command, is_in_any_subtree
 from zkboot.restore.tree_usage import UsageReport
 from zkboot.stream.point_in_time import RestoreChain, describe_gap
 from zkboot.text import escape_unprintable, format_duration, format_size, format_table, format_time_with_ms, quote_for_shell
@@ -74,8 +73,7 @@ def _suggest_restore_points(history: ZnodeHistory, hints: HintRewriter) -> Itera
     def suggest(change: str, event: ZnodeEvent, zxid: int) -> Iterator[str]:
         show = f"zkboot show {quote_for_shell(event.path)} --before 0x{zxid:x}"
         yield f"As it was before {change}: {hints.rewrite_text(show)}"
-        if _can_be_restored(event, hints):
-            yield f"To bring that back, with its subtree: {hints.rewrite_text(format_restore_command(event.path, zxid))}"
+        yield from _suggest_restore(event, zxid, hints)
 
     last_event = history.events[-1]
     is_last_deletion = history.last_deletion is not None and history.last_deletion[0] == last_event
@@ -99,10 +97,13 @@ def _suggest_restore_points(history: ZnodeHistory, hints: HintRewriter) -> Itera
     yield from suggest(change, deletion, found.first_zxid)
 
 
-def _can_be_restored(event: ZnodeEvent, hints: HintRewriter) -> bool:
-    """Whether `restore --path` fits. It reads only the cluster's first bucket, and brings no ephemeral znode back."""
+def _suggest_restore(event: ZnodeEvent, zxid: int, hints: HintRewriter) -> Iterator[str]:
+    """Yield `restore --path` if it fits. It reads only the cluster's first bucket, and brings no ephemeral znode back."""
+    from zkboot.restore.subtree_restore import PROTECTED_PATHS, format_restore_command, is_in_any_subtree
+
     reads_elsewhere = hints.location_flags or hints.copies
-    return not (reads_elsewhere or event.cause in EPHEMERAL_CAUSES or is_in_any_subtree(event.path, PROTECTED_PATHS))
+    if not (reads_elsewhere or event.cause in EPHEMERAL_CAUSES or is_in_any_subtree(event.path, PROTECTED_PATHS)):
+        yield f"To bring that back, with its subtree: {hints.rewrite_text(format_restore_command(event.path, zxid))}"
 
 
 def _count(number: int, noun: str) -> str:

@@ -162,9 +162,9 @@ def test_the_changes_of_one_transaction_keep_their_order(kept: Kept) -> None:
 
 @pytest.mark.parametrize("below", [False, True])
 def test_the_hint_after_a_recursive_delete_leads_to_the_whole_subtree(kept: Kept, below: bool) -> None:
-    hint = history_output.format_history(
+    shown, hint = history_output.format_history(
         history_reader.read_znode_history(make_repository(kept.bucket), IDENTITY.cluster_id, "/tree", below), below
-    ).splitlines()[-1]
+    ).splitlines()[-2:]
     found = search.find_restore_chain(
         make_repository(kept.bucket), restore_point_parser.parse_restore_point(hint.split()[-1]), IDENTITY.cluster_id
     )
@@ -174,7 +174,7 @@ def test_the_hint_after_a_recursive_delete_leads_to_the_whole_subtree(kept: Kept
         "/tree/a/b",
         "/tree/c",
     }
-    assert "deleted it and 3 znodes below it" in hint
+    assert "deleted it and 3 znodes below it" in shown
 
 
 def test_a_damaged_stream_is_given_up_once_and_its_backup_stays_good(kept: Kept, tmp_path: Path) -> None:
