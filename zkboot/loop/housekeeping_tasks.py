@@ -41,7 +41,7 @@ class HousekeepingTask(NamedTuple):
 HOUSEKEEPING_TASKS = {
     "watch for silent hosts": HousekeepingTask(
         "Each node tells the kernel to close its server's connections to any member whose host has been unresponsive for "
-        "`timing.silence_limit`.",
+        "`timing.silence_limit`. It also lets idle election connections send keep-alive probes.",
         lambda context: context.world.server.set_quorum_tcp_timeouts(),
         runs_when_unhealthy=True,
     ),
