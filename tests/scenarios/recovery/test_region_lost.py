@@ -15,7 +15,7 @@ from tests.lab.group import BUCKET, Group
 from tests.lab.machines import CHECKOUT
 from tests.lab.manual import code_blocks
 from tests.lab.region import REGION
-from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, read_cluster_record, wait_for_log_line
+from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, read_cluster_record
 from tests.lab.stage import Stage
 from tests.lab.vault import VAULT_BUCKET, VAULT_REGION
 from tests.scenarios.regions import IN_VAULT, NEW_BUCKET, TO_VAULT, applied, production, seen, write
@@ -105,7 +105,12 @@ def test_a_rehearsal_the_real_day_and_the_move_back(region: laptop.StackRegion) 
         assert marked() == [old_id] and name_leads_to(new)
 
         old.living[0].power_on()
-        wait_for_log_line(old.living[0], "the DNS records stay as they are", region, LONG_TIMEOUT_SECONDS)
+        old.wait_serving(1, LONG_TIMEOUT_SECONDS)
+        old.wait_until(  # the timer's own cycles print nothing once the node is healthy
+            lambda: "the DNS records stay as they are" in old.living[0].zkboot("recover").stdout,
+            "the old leader leaves the name alone",
+            LONG_TIMEOUT_SECONDS,
+        )
         assert name_leads_to(new)
         write(new, "new", 4, NEW_BUCKET)
         scale_to_zero(new)
