@@ -105,11 +105,10 @@ def seconds_drill_overdue(catalogue: Catalogue, interval: float) -> float:
     if last_drilled is not None and last_drilled.drill_differed_at and last_drilled.name < catalogue.newest_undamaged.name:
         return max(catalogue.listed_at - catalogue.newest_undamaged.started_at, 0.0)
     last_drill_at = max(entry.drill_passed_at or entry.drill_differed_at or 0.0 for entry in catalogue.entries)
-    return (
-        catalogue.listed_at - last_drill_at - interval
-        if last_drill_at
-        else max(catalogue.listed_at - catalogue.entries[0].complete_as_of, 0.0)
-    )
+    if last_drill_at:
+        return catalogue.listed_at - last_drill_at - interval
+    first = catalogue.entries[0]  # on an idle cluster its `complete_as_of` moves on each day
+    return max(catalogue.listed_at - min(first.started_at, first.complete_as_of), 0.0)
 
 
 def reason_to_wait_for_other_members(quorum: Quorum, server_id: int | None, overdue: float) -> str:
