@@ -93,15 +93,14 @@ def test_a_launch_is_timed_by_its_own_activity() -> None:
     assert [facts.seconds_since_launch(member) for member in members] == [90, 0, 0]
 
 
-def test_each_group_gets_one_command_for_its_suspended_processes() -> None:
+def test_each_group_gets_one_sentence_for_its_suspended_processes() -> None:
     processes = [("a", "Terminate", ""), ("a", "Launch", "by an operator"), ("b", "AlarmNotification", "")]
     first, second = cluster_warnings.describe_suspensions(SuspendedProcess(*process) for process in processes)
     assert first.problem == (
-        "Auto Scaling's processes Launch, Terminate are suspended (by an operator), so no instance is launched, and no instance"
-        " is terminated"
+        "Auto Scaling's processes Launch, Terminate are suspended in the group a (by an operator), so no instance is launched,"
+        " and no instance is terminated"
     )
-    assert first.next_step.endswith("--auto-scaling-group-name a --scaling-processes Launch Terminate`")
-    assert second.problem == "Auto Scaling's process AlarmNotification is suspended"
+    assert second.problem == "Auto Scaling's process AlarmNotification is suspended in the group b"
 
 
 STALE_USERS = {"Time": NOW, "AuthProblem": 1, "AuthError": f"the users have changed{RESTART_ADVICE}"}
