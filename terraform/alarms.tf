@@ -22,7 +22,7 @@ locals {
         comparison = "LessThanThreshold"
         threshold  = 1
         minutes    = 3
-        meaning    = "The ensemble has no leader, so that clients can neither read nor write, ${local.or_no_metrics} First run `zkboot status --cluster ${var.cluster}`, which names the next step. Terminate no instance before that: its disk may have the only copy of the last writes. See docs/alarms.md#no-quorum"
+        meaning    = "The ensemble has no leader, so that clients can neither read nor write, ${local.or_no_metrics} First run `zkboot status --cluster ${var.cluster}`, which names the cause or a page of the manual. Terminate no instance before that: its disk may have the only copy of the last writes. See docs/alarms.md#no-quorum"
       }
       disk-filling = {
         metric     = "DiskUsed"
@@ -30,7 +30,7 @@ locals {
         comparison = "GreaterThanThreshold"
         threshold  = module.objects.alarms.disk_percent
         minutes    = 5
-        meaning    = "A member's disk is more than ${module.objects.alarms.disk_percent} % full, ${local.or_no_metrics} First run `zkboot status --cluster ${var.cluster}`. A full disk stops its server, so enlarge a volume that fills in place, with `aws ec2 modify-volume`. That needs no restart. See docs/alarms.md#disk-filling"
+        meaning    = "A member's disk is more than ${module.objects.alarms.disk_percent} % full, ${local.or_no_metrics} First run `zkboot status --cluster ${var.cluster}`, which names each member above 80 %. A full disk stops its server, so enlarge a volume that fills in place, with `aws ec2 modify-volume`. That needs no restart, unless the image is of zkboot 0.13.0 or older. See docs/alarms.md#disk-filling"
       }
       halted = {
         metric     = "Halted"
@@ -38,7 +38,7 @@ locals {
         comparison = "GreaterThanThreshold"
         threshold  = 0
         minutes    = 2
-        meaning    = "zkboot has halted on a member because an operator must decide, ${local.or_no_metrics} First run `zkboot status --cluster ${var.cluster}`, which shows the commands to choose from if zkboot has halted. See docs/alarms.md#halted"
+        meaning    = "zkboot has halted on a member because an operator must decide, ${local.or_no_metrics} First run `zkboot status --cluster ${var.cluster}`, which names the cause if zkboot has halted. See docs/alarms.md#halted"
       }
       # Members of an older image do not send the following metrics.
       new-generation = {
@@ -84,7 +84,7 @@ locals {
         threshold  = 0
         minutes    = 2
         missing    = "notBreaching"
-        meaning    = "This cluster's data was restored in another region, and goes on there, or this cluster is a rehearsal. Keep clients away from this ensemble. First run `zkboot status --cluster ${var.cluster}`, which says which cluster is active. See docs/alarms.md#moved"
+        meaning    = "This cluster's data was restored in another region, and goes on there, or this cluster is a rehearsal. Keep clients away from this ensemble. First run `zkboot status --cluster ${var.cluster}`, which names a page of the manual. See docs/alarms.md#moved"
       }
       heap-filling = {
         metric     = "HeapUsed"
@@ -140,7 +140,7 @@ locals {
         threshold  = 0
         minutes    = 10
         missing    = "notBreaching"
-        meaning    = "The leader cannot update the DNS records in Route 53, so clients may find no member, and members cannot leave. First run `zkboot status --cluster ${var.cluster}`, which says why. See docs/alarms.md#dns-failed"
+        meaning    = "The leader cannot update the DNS records in Route 53, so clients may find no member, and members cannot leave. First run `zkboot status --cluster ${var.cluster}`, and then the command in its warning, which says why. See docs/alarms.md#dns-failed"
       }
     },
     # Only members that use TLS send this metric, so it may be missing. An ensemble may still speak plain text.
@@ -184,7 +184,7 @@ locals {
         threshold  = 300
         minutes    = 10
         missing    = "notBreaching"
-        meaning    = "No member has sent its transactions to the bucket for 15 minutes, so the RPO grows: if all disks were lost now, the writes since then would be gone. First run `zkboot logs --unit zkboot-stream --cluster ${var.cluster}`, which says why. Do not scale or replace the members meanwhile. See docs/alarms.md#stream-interrupted"
+        meaning    = "No member has sent its transactions to the bucket${local.copies ? ", or to the second bucket," : ""} for 15 minutes, so the RPO grows: a restore from there would lack the writes since then. First run `zkboot logs --unit zkboot-stream --cluster ${var.cluster}`, which says why. Do not scale or replace the members meanwhile. See docs/alarms.md#stream-interrupted"
       }
     },
   )
@@ -329,7 +329,7 @@ resource "aws_cloudwatch_metric_alarm" "cannot_leave" {
   count = module.objects.alarms == null ? 0 : 1
 
   alarm_name          = "${local.name}-cannot-leave"
-  alarm_description   = "Auto Scaling has been terminating an instance for long, because the ensemble still needs that instance or its disk. AWS ends the instance, and deletes its data, at most ${local.longest_waits_told.termination} after the termination began. First run `zkboot status --cluster ${var.cluster}`, which says what the instance waits for. `zkboot logs --cluster ${var.cluster}` says how much time is left. See docs/alarms.md#cannot-leave"
+  alarm_description   = "Auto Scaling has been terminating an instance for long, because the ensemble still needs that instance or its disk. AWS ends the instance, and deletes its data, at most ${local.longest_waits_told.termination} after the termination began. First run `zkboot status --cluster ${var.cluster}`, which names the cause if a replacement cannot come into service. `zkboot logs --cluster ${var.cluster}` says how much time is left. See docs/alarms.md#cannot-leave"
   namespace           = "AWS/AutoScaling"
   metric_name         = "GroupTerminatingInstances"
   dimensions          = { AutoScalingGroupName = aws_autoscaling_group.this.name }

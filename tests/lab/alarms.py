@@ -101,6 +101,35 @@ class BootFailedAlarm(NamedTuple):
         return figure.desired - figure.serving + (0 if figure.terminating > 0 else figure.pending) > 0
 
 
+class CannotLeaveAlarm(NamedTuple):
+    minutes: int
+
+    def fires(self, figures: Sequence[GroupMetrics | None]) -> bool:
+        assert len(figures) >= self.minutes
+        return all(figure is not None and figure.terminating > 0 for figure in figures[-self.minutes :])
+
+
+def measure_group(asg: Any) -> GroupMetrics:
+    """Return the present figures of one of the lab's groups, as AWS/AutoScaling publishes them."""
+    states = [state.lifecycle_state.partition(":")[0] for state in list(asg.instance_states)]
+    return GroupMetrics(asg.desired_capacity, *(states.count(name) for name in ("InService", "Pending", "Terminating")))
+
+
+def load_cannot_leave_alarm() -> CannotLeaveAlarm:
+    """Return the alarm for the default `termination_timeout`."""
+    resource = hcl_resources()["aws_cloudwatch_metric_alarm.cannot_leave"]
+    expected = {
+        "metric_name": GROUP_METRIC_NAMES["terminating"],
+        "comparison_operator": "GreaterThanThreshold",
+        "threshold": 0,
+        "period": 60,
+        "evaluation_periods": "${ceil(var.termination_timeout / 60) + 15}",
+        "treat_missing_data": "notBreaching",
+    }
+    assert {key: resource[key] for key in expected} == expected, "the alarm has changed its form"
+    return CannotLeaveAlarm(math.ceil(dict(hcl_blocks("variable"))["termination_timeout"]["default"] / 60) + 15)
+
+
 def load_boot_failed_alarm(timeout: float) -> BootFailedAlarm:
     """Return the alarm for a boot that may take `timeout` seconds."""
     resource = hcl_resources()["aws_cloudwatch_metric_alarm.boot_failed"]
@@ -127,7 +156,7 @@ def load_alarms(interval: float = 60) -> dict[str, Alarm]:
         Alarm(
             *(match["name"], match["metric"], match["statistic"], match["comparison"], resolve_threshold(match)),
             period=period,
-            periods=max(2, math.ceil(int(match["minutes"]) / period)),
+            periods=max(min(2, int(match["minutes"])), math.ceil(int(match["minutes"]) / period)),
             ignores_missing_data=bool(match["bearable"]),
         )
         for match in ALARM_PATTERN.finditer(text)

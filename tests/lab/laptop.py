@@ -102,8 +102,8 @@ def open_stack_region(network: Network | None = None) -> Iterator[StackRegion]:
 
 
 @contextmanager
-def ship_metrics_to_log_group(region: Region, aws_region: str = REGION) -> Iterator[str]:
-    """Yield the path of a journal for all machines. The metrics in it go to the log group."""
+def ship_metrics_to_log_group(region: Region, aws_region: str = REGION, shipped: list[Any] | None = None) -> Iterator[str]:
+    """Yield the path of a journal for all machines. The metrics in it go to the log group, and are then added to `shipped`."""
     logs, streams = region.client("logs", aws_region), set()
 
     def ship() -> None:
@@ -117,6 +117,8 @@ def ship_metrics_to_log_group(region: Region, aws_region: str = REGION) -> Itera
                 streams.add(document["Instance"])
                 logs.create_log_stream(**where)
             logs.put_log_events(**where, logEvents=[{"timestamp": document["_aws"]["Timestamp"], "message": fields["MESSAGE"]}])
+            if shipped is not None:
+                shipped.append(document)
 
     with tempfile.TemporaryDirectory() as folder, socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as journal:
         journal.bind(f"{folder}/journal")

@@ -21,4 +21,18 @@ def code_lines(markdown: str, *languages: str) -> list[str]:
 def read_headings(page: Path) -> dict[str, str]:
     """Return the headings of a page in their order, by the names that GitHub gives them in links."""
     found = re.findall(r"^#+ (.*)$", FENCED_BLOCK_PATTERN.sub("", page.read_text(encoding="utf-8")), re.MULTILINE)
-    return {re.sub(r"[^\w\- ]", "", text.lower()).replace(" ", "-"): text for text in found}
+    return {_name_in_links(text): text for text in found}
+
+
+def read_section(page: Path, name: str) -> str:
+    """Return the section that a link with this name leads to, with its subsections. Without a name, return the whole page."""
+    text = page.read_text(encoding="utf-8")
+    if not name:
+        return text
+    heading = re.escape(read_headings(page)[name])
+    level, rest = re.split(rf"^(#+) {heading}$", text, maxsplit=1, flags=re.MULTILINE)[1:]
+    return re.split(rf"^#{{2,{len(level)}}} ", rest, maxsplit=1, flags=re.MULTILINE)[0]
+
+
+def _name_in_links(heading: str) -> str:
+    return re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-")

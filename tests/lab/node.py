@@ -1,6 +1,9 @@
 """The program of a machine: zkboot itself. The environment can move its clock and interrupt its steps.
 
 ZKBOOT_LAB_CLOCK_OFFSET  seconds by which zkboot's wall clock is wrong
+ZKBOOT_LAB_TIME          the file that says how much time the region has skipped (tests/scenarios/alarms/skipped_time.py)
+ZKBOOT_LAB_IMAGE         the file with the image's build information
+ZKBOOT_LAB_DENIED_CALL   the number of a system call that the kernel refuses to zkboot, as for a hardened unit
 ZKBOOT_LAB_BOOT          the id of this boot (the kernel's id is the same for all machines, and survives their reboots)
 ZKBOOT_LAB_JOURNAL       the socket that receives zkboot's messages to the journal
 ZKBOOT_LAB_STEP          `WHEN:STEP:WHAT`: WHEN is before or after, STEP is the step's name, WHAT is kill, exit, pause or power.
@@ -32,10 +35,43 @@ def main() -> int | None:
         import zkboot.monitoring.metrics_collector
 
         zkboot.monitoring.metrics_collector.JOURNAL_SOCKET_PATH = os.environ["ZKBOOT_LAB_JOURNAL"]
+    if "ZKBOOT_LAB_TIME" in os.environ:
+        follow_skipped_time(Path(os.environ["ZKBOOT_LAB_TIME"]))
+    if "ZKBOOT_LAB_IMAGE" in os.environ:
+        import zkboot.host.image
+
+        zkboot.host.image.IMAGE_INFO_PATH = os.environ["ZKBOOT_LAB_IMAGE"]
+    if denied_call := os.environ.get("ZKBOOT_LAB_DENIED_CALL"):
+        deny_system_call(int(denied_call))
     install_step_faults()
     from zkboot.__main__ import main as zkboot_main
 
     return zkboot_main()
+
+
+def follow_skipped_time(path: Path) -> None:
+    """Move this process's wall clock and the machine's uptime as the file says, also while the process runs."""
+    from zkboot.host.clock import SystemClock
+
+    read_wall_clock, read_uptime = time.time, SystemClock.monotonic
+    time.time = lambda: read_wall_clock() + json.loads(path.read_text())["wall_clock"]
+    SystemClock.monotonic = lambda clock: read_uptime(clock) + json.loads(path.read_text())["uptime"]
+
+
+def deny_system_call(number: int) -> None:
+    """Let the system call fail with EPERM in this process and its children, as SystemCallFilter= does (seccomp(2))."""
+    import ctypes
+    import errno
+    import struct
+
+    load_number, jump_if_equal, give, fail, allow = 0x20, 0x15, 0x06, 0x50000, 0x7FFF0000
+    set_no_new_privileges, set_seccomp, filter_mode = 38, 22, 2
+    steps = ((load_number, 0, 0, 0), (jump_if_equal, 0, 1, number), (give, 0, 0, fail | errno.EPERM), (give, 0, 0, allow))
+    code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *step) for step in steps))
+    program = struct.pack("HP", len(steps), ctypes.addressof(code))
+    prctl = ctypes.CDLL(None, use_errno=True).prctl
+    if prctl(set_no_new_privileges, 1, 0, 0, 0) or prctl(set_seccomp, filter_mode, program, 0, 0):
+        raise OSError(ctypes.get_errno(), "seccomp")
 
 
 def install_step_faults() -> None:

@@ -6,7 +6,7 @@ from typing import Any
 
 import jmespath
 
-from tests.lab.laptop import CLUSTER, run_zkboot_cli
+from tests.lab.laptop import CLUSTER, CliResult, run_zkboot_cli
 from tests.lab.machines import CHECKOUT
 from tests.lab.manual import code_blocks
 from tests.lab.region import REGION
@@ -29,10 +29,17 @@ def type_block(page: str, marker: str, own_values: Mapping[str, str] | None = No
     return printed
 
 
-def _run_zkboot(words: list[str]) -> str:
+def run_and_confirm(words: list[str], timeout: str = "5m") -> CliResult:
+    """Run zkboot, and answer its question if it has one."""
     options = vars(parse_command_line(words))
-    answers = [f"--{name}={value}" for name, value in (("confirm", CLUSTER), ("timeout", "5m")) if name in options]
-    result = run_zkboot_cli(*words, *answers, cluster="")
+    answers = [f"--confirm={CLUSTER}"] if "confirm" in options else []
+    if "timeout" in options and options.get("wait", True):
+        answers.append(f"--timeout={timeout}")
+    return run_zkboot_cli(*words, *answers, cluster="")
+
+
+def _run_zkboot(words: list[str]) -> str:
+    result = run_and_confirm(words)
     assert result.code == 0, f"{words}: {result.out}{result.err}"
     return result.err + result.out
 

@@ -5,6 +5,8 @@ import zlib
 from collections.abc import Iterable
 from pathlib import Path
 
+from zkboot.zookeeper.file_formats import snapshot_editor, snapshot_parser
+
 LOG_HEADER = struct.pack(">4siq", b"ZKLG", 2, 0)
 SEAL_END = struct.pack(">i1s", 1, b"/")
 
@@ -93,3 +95,28 @@ UNLOADABLE_TREES = {
     r"the length \d+ is wrong": pack_tree(*VALID_ZNODES)[:-50],
     "neither a znode nor the end of the tree": pack_tree(*VALID_ZNODES)[:-5] + pack_string(""),
 }
+
+
+def without_newest_lists(path: Path, count: int) -> bytes:
+    """Return a snapshot's sessions, ACL table and znodes, without the last `count` lists of the table."""
+    whole = path.read_bytes()
+    with path.open("rb") as file:
+        pieces = snapshot_parser.ChunkedReader(file, path.name)
+        pieces.skip_bytes(snapshot_parser.HEADER_STRUCT.size)
+        pieces.skip_bytes(pieces.read_int() * snapshot_parser.SESSION_BYTES)
+        table, lists = pieces.position, []
+        for _ in range(pieces.read_int()):
+            begin = pieces.position
+            pieces.skip_bytes(snapshot_parser.LONG.size)
+            for _ in range(pieces.read_int()):
+                pieces.read_int()
+                pieces.skip_bytes(pieces.read_int())
+                pieces.skip_bytes(pieces.read_int())
+            lists.append(whole[begin : pieces.position])
+    kept = sorted(lists)[:-count]
+    return (
+        whole[snapshot_parser.HEADER_STRUCT.size : table]
+        + snapshot_parser.INT.pack(len(kept))
+        + b"".join(kept)
+        + whole[pieces.position : -snapshot_editor.MAX_TRAILER_BYTES]
+    )

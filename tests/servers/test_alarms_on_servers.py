@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.lab.alarm_watcher import MetricsReceiver
-from tests.lab.alarms import GroupMetrics, load_alarms, load_boot_failed_alarm
+from tests.lab.alarms import GroupMetrics, load_alarms, load_boot_failed_alarm, measure_group
 from tests.lab.errors import NotPossibleHere
 from tests.lab.group import Group
 from tests.lab.machines import Machine
@@ -155,12 +155,12 @@ def test_a_person_must_decide(zk: Group, lines: MetricsReceiver) -> None:
 
 def test_an_instance_does_not_come_to_serve(zk: Group) -> None:
     alarm = load_boot_failed_alarm(Timing().bootstrap_timeout)
-    before = figures(zk)
+    before = measure_group(zk.asg)
     assert not alarm.fires([before] * alarm.minutes)
     zk.region.no_capacity("a", "b", "c")
     zk.scale(4)
-    assert alarm.fires([figures(zk)] * alarm.minutes)
-    assert not alarm.fires([before, *[figures(zk)] * (alarm.minutes - 1)]), "a boot has its time"
+    assert alarm.fires([measure_group(zk.asg)] * alarm.minutes)
+    assert not alarm.fires([before, *[measure_group(zk.asg)] * (alarm.minutes - 1)]), "a boot has its time"
     assert alarm.fires([None] * alarm.minutes)
     zk.scale(3)
     zk.region.no_capacity()
@@ -186,23 +186,17 @@ def test_a_successor_does_not_come_to_serve(zk: Group) -> None:
     completed("zkboot-launch", "Pending:Wait")
     region.wait_until(lambda: group.in_service(3), "all are in service")
     group.new_launch_template_version()
-    minutes = [figures(group)]
+    minutes = [measure_group(group.asg)]
     group.refresh()
     for _ in range(3):
-        region.wait_until(lambda: figures(group) == GroupMetrics(3, 3, 1, 0), "a successor is launched")
-        assert alarm.fires([figures(group)] * alarm.minutes)
-        minutes += [figures(group)] * (alarm.minutes - 1)  # nearly as long as a boot may take
+        region.wait_until(lambda: measure_group(group.asg) == GroupMetrics(3, 3, 1, 0), "a successor is launched")
+        assert alarm.fires([measure_group(group.asg)] * alarm.minutes)
+        minutes += [measure_group(group.asg)] * (alarm.minutes - 1)  # nearly as long as a boot may take
         completed("zkboot-launch", "Pending:Wait")
-        region.wait_until(lambda: figures(group).terminating, "its predecessor is taken")
-        minutes.append(figures(group))
+        region.wait_until(lambda: measure_group(group.asg).terminating, "its predecessor is taken")
+        minutes.append(measure_group(group.asg))
         completed("zkboot-terminate", "Terminating:Wait")
     assert not any(alarm.fires(minutes[:now]) for now in range(alarm.minutes, len(minutes) + 1))
-
-
-def figures(group: Group) -> GroupMetrics:
-    """Return the group's present figures, as AWS/AutoScaling publishes them."""
-    states = [state.lifecycle_state.partition(":")[0] for state in list(group.asg.instance_states)]
-    return GroupMetrics(group.asg.desired_capacity, *(states.count(name) for name in ("InService", "Pending", "Terminating")))
 
 
 @pytest.mark.long

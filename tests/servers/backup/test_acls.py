@@ -12,7 +12,7 @@ from kazoo.security import ACL, make_acl, make_digest_acl
 
 from tests.lab.aws import AwsNode
 from tests.lab.servers import IDENTITY, PASSWORD, Machine, open_machines
-from tests.lab.zk_data import write_snapshot
+from tests.lab.zk_data import without_newest_lists, write_snapshot
 from tests.servers.backup.ensemble import BackupNode, client, write_identity_znode
 from tests.servers.backup.restore_target import EPOCH_FLOOR, NEXT_IDENTITY, RESTORE_NAME, RestoreTarget
 from zkboot.backup.manifest import Manifest
@@ -25,7 +25,7 @@ from zkboot.node_protocols import NO_TLS
 from zkboot.restore import datadir_export, drill
 from zkboot.zookeeper.config.zoo_cfg import compute_super_digest
 from zkboot.zookeeper.data import acl_repair
-from zkboot.zookeeper.file_formats import data_files, snapshot_editor, snapshot_parser
+from zkboot.zookeeper.file_formats import data_files
 from zkboot.zookeeper.protocol.acl_requests import NodeAcls
 
 pytestmark = pytest.mark.slow
@@ -78,31 +78,6 @@ def start_unprepared(machine: Machine) -> data_files.DataFile:
     machine.wait_for(Mode.LEADER)
     machine.kill()
     return data_files.list_data_files(f"{machine.data}/version-2", data_files.SNAPSHOT_PREFIX)[-1]
-
-
-def without_newest_lists(path: Path, count: int) -> bytes:
-    """Return a snapshot's sessions, ACL table and znodes, without the last `count` lists of the table."""
-    whole = path.read_bytes()
-    with path.open("rb") as file:
-        pieces = snapshot_parser.ChunkedReader(file, path.name)
-        pieces.skip_bytes(snapshot_parser.HEADER_STRUCT.size)
-        pieces.skip_bytes(pieces.read_int() * snapshot_parser.SESSION_BYTES)
-        table, lists = pieces.position, []
-        for _ in range(pieces.read_int()):
-            begin = pieces.position
-            pieces.skip_bytes(snapshot_parser.LONG.size)
-            for _ in range(pieces.read_int()):
-                pieces.read_int()
-                pieces.skip_bytes(pieces.read_int())
-                pieces.skip_bytes(pieces.read_int())
-            lists.append(whole[begin : pieces.position])
-    kept = sorted(lists)[:-count]
-    return (
-        whole[snapshot_parser.HEADER_STRUCT.size : table]
-        + snapshot_parser.INT.pack(len(kept))
-        + b"".join(kept)
-        + whole[pieces.position : -snapshot_editor.MAX_TRAILER_BYTES]
-    )
 
 
 @pytest.fixture

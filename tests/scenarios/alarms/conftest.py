@@ -1,0 +1,14 @@
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.lab.stage import Stage
+from tests.scenarios.alarms.story import AlarmStory, open_alarm_story
+
+
+@pytest.fixture
+def story(stage: Stage, tmp_path: Path) -> Iterator[AlarmStory]:
+    stage.close()  # one process can emulate only one region at a time
+    with open_alarm_story(tmp_path) as story:
+        yield story
