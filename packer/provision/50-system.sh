@@ -7,7 +7,7 @@ files=$IMAGE/files
 step "units"
 # None of them is enabled here. `zkboot timers` does that on an instance.
 install -D --mode=0644 --target-directory=/etc/systemd/system "$files"/*.service "$files"/*.timer "$files"/*.path
-install -D --mode=0755 --target-directory=/usr/local/sbin "$files/zkboot-volume"
+install -D --mode=0755 --target-directory=/usr/local/sbin "$files/zkboot-volume" "$files/zkboot-root-volume"
 install -D --mode=0644 "$files/volume.rules" /etc/udev/rules.d/90-zkboot-volume.rules
 install -D --mode=0644 "$files/cloud-init-local.conf" /etc/systemd/system/cloud-init-local.service.d/90-zkboot.conf
 install -D --mode=0644 "$files/cloud-final.conf" /etc/systemd/system/cloud-final.service.d/90-zkboot.conf

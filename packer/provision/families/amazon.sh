@@ -4,7 +4,7 @@
 package_type=rpm
 java_package=java-${JAVA_VERSION-}-amazon-corretto-headless
 # ec2-utils makes links such as /dev/sdf to the EBS volumes. curl is there as curl-minimal, with which the package curl conflicts.
-packages=(ca-certificates e2fsprogs ec2-utils openssl python3.12 tar)
+packages=(ca-certificates cloud-utils-growpart e2fsprogs ec2-utils openssl python3.12 tar)
 python=python3.12 # python3 is 3.9, and must stay so
 venv_packages=()
 gpg_package=gnupg2-minimal

@@ -5,7 +5,8 @@ export DEBIAN_FRONTEND=noninteractive
 package_type=deb
 java_package=openjdk-${JAVA_VERSION-}-jre-headless
 # amazon-ec2-utils makes links such as /dev/sdf to the EBS volumes, by which zkboot-volume knows them.
-packages=(amazon-ec2-utils ca-certificates curl e2fsprogs python3)
+# cloud-guest-utils has growpart, which needs fdisk.
+packages=(amazon-ec2-utils ca-certificates cloud-guest-utils curl e2fsprogs fdisk python3)
 python=python3
 venv_packages=(python3-venv)
 gpg_package=gpg

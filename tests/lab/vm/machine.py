@@ -62,6 +62,7 @@ class VirtualMachine(FullMachine):
     ) -> None:
         self.architecture = architecture
         self.image = image
+        self.virtio_root = False  # from the next power-on; QEMU can enlarge a virtio disk that is in use, but no NVMe disk
         super().__init__(site, hostname, (), volume, log_volume)
 
     def _build(self, site: MachineSpec) -> None:
@@ -106,7 +107,10 @@ class VirtualMachine(FullMachine):
             (LOG_VOLUME, self.log_volume, disk.LOG_SLOT),
         ):
             yield from ("-drive", f"if=none,id={file},file={file},format=raw,cache=unsafe")
-            yield from ("-device", f"nvme,drive={file},addr={slot},serial={volume.replace('-', '')}")
+            if file == ROOT_VOLUME and self.virtio_root:
+                yield from ("-device", f"virtio-blk-pci,drive={file},addr={slot}", "-initrd", str(self.image / "virtio.cpio"))
+            else:
+                yield from ("-device", f"nvme,drive={file},addr={slot},serial={volume.replace('-', '')}")
 
     def shut_down(self) -> None:
         """Press the power button, as EC2 does."""
@@ -153,6 +157,14 @@ class VirtualMachine(FullMachine):
     def written(self, volume: str) -> int:
         """Return how many bytes the machine has written to a volume since its power-on."""
         return sum(one["stats"]["wr_bytes"] for one in self._monitor("query-blockstats") if one["device"] == volume)
+
+    def enlarge_volume(self, volume: str = VOLUME) -> None:
+        """Double the size of a volume. While the machine is on, that needs `virtio_root`, and the disk tells the kernel."""
+        size = 2 * (self.root / volume).stat().st_size
+        if self.on:
+            self._monitor("block_resize", device=volume, size=size)
+        else:
+            os.truncate(self.root / volume, size)
 
     @contextmanager
     def hanging(self, volumes: Sequence[str]) -> Iterator[None]:

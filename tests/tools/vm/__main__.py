@@ -16,7 +16,7 @@ from tests.lab.user_data import TEMPLATE
 from tests.lab.vm import disk
 from tests.lab.vm.region import VirtualRegion
 from tests.tools.report import played
-from tests.tools.vm import limits, stories
+from tests.tools.vm import growth, limits, stories
 from tests.tools.vm.member import Member
 
 ARCHITECTURES = {architecture.name: architecture for architecture in (X86, ARM)}
@@ -31,6 +31,7 @@ class Story(NamedTuple):
 # The limits are last, because each later boot would have to read their data.
 STORIES = (
     *(Story(play.__name__, play) for play in (stories.boot, stories.backup, stories.button, stories.metadata, stories.hang)),
+    *(Story(f"growth/{play.__name__}", play) for play in (growth.full, growth.cut)),
     *(Story(f"cuts/{number}", stories.cuts) for number in range(1, 6)),
     *(Story(f"limits/{play.__name__}", play) for play in (limits.metrics, limits.localhost, limits.logs, limits.stream)),
 )
