@@ -19,9 +19,10 @@ from tests.lab.vm.disk import PARTITION_TABLE as DEBIAN
 
 MBR = "label: dos\nstart=1MiB"
 NOT_LAST = "label: gpt\n1: start=1MiB, size=400MiB\n2: start=401MiB"
+BOOT_CODE = b"GRUB" * 110  # before the partitions in the first sector
 SIZE = 512 << 20  # bytes; XFS needs 300 MB
 # Arguments: the image, the disk, the device with the root's file system, and a script. As in the unit's sandbox, only /run and
-# two folders of the root's file system can be written. /dev has no other disk.
+# two folders of the root's file system can be written, and the script has the unit's capabilities. /dev has no other disk.
 INSTANCE = """
 cd "$1"
 mount -t tmpfs tmpfs dev
@@ -36,10 +37,11 @@ mount -t sysfs -o ro sysfs sys
 mount -t tmpfs tmpfs run
 mkdir run/zkboot-volume
 root=etc/systemd/system
+capabilities=$(sed --quiet 's/^CapabilityBoundingSet=/ /p' $root/zkboot-volume.service | sed 's/ CAP_/,+/g')
 mount "./$3" $root
 mount --bind $root var/lib/zkboot
 disk=$2
-grow() { "$@" chroot . /usr/local/sbin/zkboot-root-volume; }
+grow() { "$@" chroot . setpriv --bounding-set=-all$capabilities /usr/local/sbin/zkboot-root-volume; }
 mebibytes() { df --block-size=1M --output=size $root | tail --lines=1; }
 eval "$4"
 """
@@ -113,6 +115,8 @@ def replay_writes(trace: str, file: Path) -> Iterator[None]:
 
 @pytest.mark.parametrize("disk", [DEBIAN, MBR], ids=["GPT", "MBR"], indirect=True)
 def test_a_full_root_volume_grows_while_it_is_in_use(disk: Disk) -> None:
+    with open(disk.device, "r+b") as device:
+        device.write(BOOT_CODE)
     before = describe_table(disk.file)
     assert disk.boot("grow") == [] and describe_table(disk.file) == before
     enlarge = f"truncate --size={2 * SIZE} {disk.file}; losetup --set-capacity $disk"
@@ -120,6 +124,8 @@ def test_a_full_root_volume_grows_while_it_is_in_use(disk: Disk) -> None:
     assert f"the file system on partition 1 of {disk.device} was enlarged" in said and int(size) > 800
     changeable = r"last-lba: \d+|(?<=disk1 : ).*size= *\d+"
     assert re.sub(changeable, "", describe_table(disk.file)) == re.sub(changeable, "", before)
+    with open(disk.file, "rb") as file:
+        assert file.read(len(BOOT_CODE)) == BOOT_CODE
 
 
 def test_each_write_leaves_a_table_that_linux_reads(disk: Disk, tmp_path: Path) -> None:

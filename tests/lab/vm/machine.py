@@ -41,6 +41,7 @@ CONSOLES = {X86: "ttyS0", ARM: "ttyAMA0"}
 KERNEL_OPTIONS = (
     f"root=PARTUUID={disk.PARTITION} rootwait ro",
     "nvme_core.io_timeout=4294967295",  # as AWS recommends for EBS
+    "systemd.gpt_auto=no",  # the partition for UEFI is empty, and cannot be mounted
     # These only save time. With fixed addresses, the emulator translates each library once.
     "quiet norandmaps mitigations=off init_on_alloc=0 cryptomgr.notests nowatchdog no_timer_check",
     "systemd.mask=ldconfig.service systemd.mask=systemd-journal-catalog-update.service",

@@ -7,6 +7,7 @@ from tests.lab.vm.machine import ROOT_VOLUME, VirtualMachine
 from tests.tools.vm.member import Member
 
 PROMISED_SECONDS = 60  # docs/operations.md
+ENLARGED = "on partition 1 of /dev/vda was enlarged"
 PLACES = ("/", "/var/lib/zookeeper", "/var/lib/zookeeper/log")
 FIRST_SECTORS = 34 * 512  # bytes; they hold the partition table
 # Root may also use the reserved blocks. The folders take the last blocks, which ext4 does not give to a file's content.
@@ -36,7 +37,8 @@ def full(member: Member) -> str:
     machine.shell("systemctl start zkboot-volume.service zkboot-recover.timer")
     assert seconds < PROMISED_SECONDS, f"the file system has grown only after {seconds:.0f} s of its clock"
     member.wait_serving()
-    return f"the room was there after {seconds:.0f} s of its clock; {last_growth(machine)}"
+    member.wait(lambda: member.logged(ENLARGED), "the growth is in CloudWatch Logs")
+    return f"the room was there after {seconds:.0f} s of its clock; {member.logged(ENLARGED)}"
 
 
 def cut(member: Member) -> str:
