@@ -10,15 +10,12 @@ PROMISED_SECONDS = 60  # docs/operations.md
 ENLARGED = "on partition 1 of /dev/vda was enlarged"
 PLACES = ("/", "/var/lib/zookeeper", "/var/lib/zookeeper/log")
 FIRST_SECTORS = 34 * 512  # bytes; they hold the partition table
-# Root may also use the reserved blocks. The folders take the last blocks, which ext4 does not give to a file's content.
+# fallocate keeps all that it got before it failed. Root may also use the reserved blocks.
 FILL = """
 mkdir /filler
-size=$((1 << 40))
-while [ $size -ge 4096 ]; do fallocate --length $size /filler/$size 2>/dev/null || true; size=$((size / 16)); done
-sync
-n=0
-while mkdir /filler/folder-$n 2>/dev/null; do n=$((n + 1)); done
-if mktemp --directory; then exit 1; fi
+fallocate --length 1T /filler/file 2>/dev/null || sync
+while mkdir /filler/$((n += 1)) 2>/dev/null; do :; done
+test $(stat --file-system --format=%a /) = 0
 """
 
 
