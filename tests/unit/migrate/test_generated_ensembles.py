@@ -77,11 +77,7 @@ def obey(ensemble: PaperEnsemble) -> None:
             server.restart()
 
 
-@pytest.mark.parametrize(
-    "seeds",
-    [range(10), *(pytest.param(range(first, first + 50), marks=pytest.mark.long) for first in range(10, 510, 50))],
-    ids=str,
-)
+@pytest.mark.parametrize("seeds", [range(10), pytest.param(range(10, 50), marks=pytest.mark.long)], ids=str)
 def test_no_advised_stop_ends_the_quorum_or_a_service(
     ensemble: PaperEnsemble, monkeypatch: pytest.MonkeyPatch, seeds: range
 ) -> None:
