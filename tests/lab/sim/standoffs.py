@@ -32,7 +32,7 @@ def is_drawn(seed: int) -> bool:
 
 def draw_settings(seed: int) -> dict[str, str]:
     """Return the settings of a cluster without a stream, with a stream, or with a copy bucket too."""
-    layouts = ({"backup.stream": "off"}, {}, {"backup.copy_bucket": "copy"})
+    layouts: tuple[dict[str, str], ...] = ({"backup.stream": "off"}, {}, {"backup.copy_bucket": "copy"})
     return Random(f"standoff settings {seed}").choice(layouts) | {"timing.bootstrap_timeout": "60"}
 
 
