@@ -188,9 +188,13 @@ def test_the_only_member_is_terminated_and_no_successor_is_launched(story: Alarm
         story.region.no_capacity()
 
 
-def test_a_zone_has_no_capacity(story: AlarmStory) -> None:
+def test_a_zone_comes_back_without_capacity(story: AlarmStory) -> None:
+    story.region.autoscaling.lost_zones.add(f"{REGION}c")
+    zk = story.create_group()
+    zk.scale(3)
+    zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
+    story.region.autoscaling.lost_zones.clear()
     story.region.no_capacity("c")
-    zk = story.launch(3)
     with story.alarm("zone-majority") as reader:
         output = reader.look("zkboot status --wait", LAUNCH_REFUSED)
         reader.follow("troubleshooting.md#aws-launches-no-instance")
