@@ -29,7 +29,7 @@ variable "dns" {
 }
 
 variable "http_proxy" {
-  description = "An HTTP proxy through which the instances reach AWS. Give its `url` (http://host:port, without a password), and in `cidrs` the address ranges in which it runs. The instances then use only this proxy, and `egress_cidrs` has no effect. The module's README.md lists what the proxy must allow."
+  description = "An HTTP proxy through which the instances reach AWS. Give its `url` (http://host:port, without a password), and in `cidrs` the address ranges in which it runs. The instances then use only this proxy, and `egress_cidrs` has no effect. docs/company.md lists what the proxy must allow."
   type        = any
   default     = null
 

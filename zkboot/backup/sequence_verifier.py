@@ -14,7 +14,7 @@ from zkboot.errors import DamagedData, IncompatibleSettings
 from zkboot.settings import sizing
 from zkboot.settings.loading import Settings
 from zkboot.zookeeper.data.folder_contents import detect_missing_log_end, is_next_zxid
-from zkboot.zookeeper.data.ttl_znodes import has_extended_types as has_extended_types  # noqa: PLC0414
+from zkboot.zookeeper.data.ttl_znodes import has_extended_types
 from zkboot.zookeeper.file_formats import data_files
 
 

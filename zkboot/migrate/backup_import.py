@@ -14,7 +14,6 @@ from contextlib import suppress
 from zkboot import __version__
 from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import IMPORT_MODE, BackupRepository
-from zkboot.backup.sequence_verifier import has_extended_types
 from zkboot.backup.verify import LogCallback
 from zkboot.errors import UnknownFact
 from zkboot.migrate import snapshot_conversion
@@ -27,6 +26,7 @@ from zkboot.settings.sasl_properties import get_managed_jaas_path
 from zkboot.tls.sasl_users import read_user_passwords
 from zkboot.upkeep import backup_creation, lease, prune
 from zkboot.world import World
+from zkboot.zookeeper.data.ttl_znodes import has_extended_types
 from zkboot.zxids import epoch_of
 
 

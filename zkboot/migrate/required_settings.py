@@ -3,12 +3,12 @@
 from collections.abc import Collection, Iterable, Mapping
 from typing import NamedTuple
 
-from zkboot.backup.sequence_verifier import has_extended_types
 from zkboot.migrate.unusable_acls import AclUsage
 from zkboot.settings.keys import Settings, Zookeeper
 from zkboot.settings.sasl_properties import JAAS_CONFIG_PROPERTY, SASL_PROVIDER_CLASS
 from zkboot.settings.sizing import MIB
 from zkboot.zookeeper.config import zoo_cfg
+from zkboot.zookeeper.data.ttl_znodes import has_extended_types
 from zkboot.zookeeper.file_formats.znode_tree import OPEN_ACL, Znode, is_extended_type_owner, znode_kind_from_owner
 
 SET_DATA_OVERHEAD_BYTES = 20  # the size of a setData request without its path and data

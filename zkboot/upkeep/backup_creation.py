@@ -17,7 +17,7 @@ from zkboot.backup.catalogue import BackupEntry, Catalogue
 from zkboot.backup.file_selection import BackupFileSet, DataFolders, open_consistent_files
 from zkboot.backup.manifest import CURRENT_SUFFIX, MANIFEST_SUFFIX, TARBALL_SUFFIX, Manifest
 from zkboot.backup.repository import BackupRepository
-from zkboot.backup.sequence_verifier import has_extended_types, max_loadable_record_bytes
+from zkboot.backup.sequence_verifier import max_loadable_record_bytes
 from zkboot.backup.verify import LogCallback, format_size_and_rate, verify_and_mark_backup
 from zkboot.errors import DamagedData, StaleState, UnknownFact
 from zkboot.restore import stream_continuity
@@ -35,6 +35,7 @@ from zkboot.upkeep.node_facts import (
 from zkboot.world import World
 from zkboot.zookeeper.config import zoo_cfg
 from zkboot.zookeeper.data import folder_contents
+from zkboot.zookeeper.data.ttl_znodes import has_extended_types
 from zkboot.zxids import epoch_of
 
 HOT_BACKUP_ATTEMPTS = 3  # an attempt fails if the server changes a file during the copy

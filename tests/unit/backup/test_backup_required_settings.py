@@ -5,9 +5,10 @@ from typing import Any
 import pytest
 
 from tests.unit.backups import make_manifest
-from zkboot.backup.sequence_verifier import has_extended_types, require_compatible_settings
+from zkboot.backup.sequence_verifier import require_compatible_settings
 from zkboot.errors import IncompatibleSettings
 from zkboot.settings.keys import Aws, Settings, Zookeeper
+from zkboot.zookeeper.data.ttl_znodes import has_extended_types
 
 WITH, WITHOUT = (f"-Dzookeeper.extendedTypesEnabled={value}" for value in ("true", "false"))
 EMPTY = {"first": 1, "last": 2, "largest": 0, "size": 0, "sha256": "", "pieces": (), "files": ()}
