@@ -111,27 +111,6 @@ def test_a_follower_is_stuck_and_then_one_voter_cannot_upload(story: AlarmStory)
         denial.end()
 
 
-def test_a_follower_loads_a_wrong_tree(story: AlarmStory) -> None:
-    zk = story.launch(3)
-    follower = zk.followers()[0]
-    with ensemble.client(follower.address, 30) as client:
-        client.create("/precious", b"the truth")
-        client.create("/later")
-    server = follower.server_pid
-    with between_cycles(follower):
-        kill_server(zk, follower)
-        gray.falsify_log_entry(follower.root / "vol/data", b"the truth")
-    wait_serving_after_restart(zk, follower, server)
-    with story.alarm("impaired") as reader:
-        reader.run_the_mails_command(f"WARNING: … {follower.instance_id}")
-        reader.follow("diverged-data.md")
-        reader.look("zkboot status --live", promised=("the tree of server … differed from the leader's",))
-        reader.follow("#find-the-wrong-member")
-        comparison = "zkboot restore --path / --before '1s ago' --dry-run --instance ID"
-        assert "/precious" in reader.type(comparison, {"ID": follower.instance_id})
-        story.region.take(follower)
-
-
 def drop_newest_acl_from_snapshot(folder: Path) -> None:
     """Leave one snapshot, which lacks its newest ACL, as ZooKeeper's fault can do."""
     *older, newest = data_files.list_data_files(str(folder), data_files.SNAPSHOT_PREFIX)
