@@ -50,7 +50,6 @@ def restart_server(zk: Group, machine: Machine) -> None:
 
 
 def assert_election_after_idling(zk: Group, observers: Sequence[Machine] = ()) -> None:
-    zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
     leader, survivors = zk.leader(), [*zk.followers(), *observers]
     servers = [machine.server_pid for machine in survivors]
     wait_until_idle_connections_are_forgotten(zk.region, survivors[0])
