@@ -111,20 +111,6 @@ def test_a_new_instance_goes_into_service_early_exactly_if_that_heals() -> None:
         assert decision.pausable or not may_go_on, case
 
 
-def test_a_recovery_is_promised_only_once_auto_scaling_has_taken_every_dead_host() -> None:
-    for case in map(Case._make, product(*DOMAINS)):
-        seen, voters = observe_case(case), {case.second, case.third}
-        assert isinstance(seen.group, Group)
-        taken = {i: host._replace(lifecycle="Terminating:Wait") for i, host in seen.group.instances.items() if host.unhealthy}
-        all_taken = seen._replace(group=seen.group._replace(instances={**seen.group.instances, **taken}))
-        is_possible = recovery_is_possible(case) and case.waited and case.brake != "pause"
-        # Two voters that report and elect no leader have another trouble, which no termination ends.
-        is_proved = is_possible and "unmarked" not in voters and voters != {"reports", "survives"}
-        assert not plan_cycle(seen).heals_by_itself, case
-        if not voters & {"stopped", "unknown"}:
-            assert plan_cycle(all_taken).heals_by_itself == is_proved, case
-
-
 def test_a_dead_host_is_kept_exactly_during_a_pause_and_if_no_recovery_would_follow() -> None:
     for case in map(Case._make, product(*DOMAINS)):
         keeps = case.brake == "pause" or (case.waited and not recovery_is_possible(case))
@@ -143,7 +129,7 @@ def test_an_unknown_fact_keeps_a_dead_host_once_it_has_lasted(fact: str) -> None
         seen = observe_case(Case(backup="ahead"), has_lasted)._replace(**{fact: Unknown("timeout")})  # type: ignore[arg-type]
         decision = plan_cycle(seen)
         assert (decision.action, decision.hosts_to_keep) == (Action.WAIT, ("i-2",) * has_lasted)
-        assert CONDITION_DEAD_HOSTS_NEEDED in decision.conditions and not decision.heals_by_itself
+        assert CONDITION_DEAD_HOSTS_NEEDED in decision.conditions
 
 
 @pytest.mark.parametrize(
@@ -220,7 +206,7 @@ def test_a_new_instance_that_is_only_cut_off_from_a_serving_ensemble_stays_out_o
     seen = observe_case(Case(second="unmarked", third="unmarked", backup="ahead"))
     assert isinstance(seen.backup, BackupSummary) and plan_cycle(seen).action is Action.COMPLETE_LAUNCH_HOOK
     decision = plan_cycle(seen._replace(backup=seen.backup._replace(age=65.0)))
-    assert decision.action is Action.WAIT and not decision.heals_by_itself
+    assert decision.action is Action.WAIT
     assert plan_cycle(seen._replace(backup=seen.backup._replace(streamed=False))).action is Action.WAIT
 
 

@@ -34,7 +34,7 @@ def test_each_look_at_two_dead_hosts_is_true_until_the_ensemble_has_healed(direc
         directed.run(2)
         shown.append(judge.text())
         assert len(shown) < 300 and not judge.find_untruths(shown[-1]), shown[-1]
-    text = next(text for text in shown if "zkboot tries a recovery" in text)
+    text = next(text for text in shown if f"dead hosts (unhealthy, and no report): {', '.join(sorted(dead))}" in text)
     assert [parse_server_column(text)[i] for i in (survivor, *dead)] == ["no quorum", "dead host", "dead host"]
     assert f"do not terminate: {survivor};" in text and len(text.rpartition("\n  i-")[2].splitlines()) <= 8
 

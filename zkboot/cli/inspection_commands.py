@@ -194,7 +194,7 @@ def logs(options: Namespace) -> int:
         print(line, flush=options.follow)
     if not has_matches:
         problem = f"no message in the log group {query.group} matches, with --since {escape_unprintable(options.since)}"
-        advice = "go further back, as with --since 7d; check --unit and --instance; or add --all for routine messages"
+        advice = "go further back with --since; check --unit and --instance; or add --all for routine messages"
         if options.instance:
             from zkboot.remote.console import advise_reading_console
 

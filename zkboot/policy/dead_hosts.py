@@ -237,9 +237,6 @@ def release_dead_hosts(view: ClusterView, decision: Decision) -> Decision:
     stopped = next((host for host in hosts if host.state in STOPPED_STATES), None) if view.quorum is None else None
     if stopped and not all_are_taken:
         return with_obstacle(view, decision, describe_state(stopped))
-    # Auto Scaling may never take another host. And if enough voters remain without the dead hosts, the outage has another cause.
-    if hosts == dead and all_are_taken and view_after_termination(view).majority_is_lost:
-        decision = decision._replace(heals_by_itself=True)
     if auto_scaling_waits_for_this_node(view):
         reason = f"{describe_dead_hosts(view)}: this instance goes into service early, so that Auto Scaling can take the next one"
         return decision._replace(action=Action.COMPLETE_LAUNCH_HOOK, reason=reason, has_advice=False)

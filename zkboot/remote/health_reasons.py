@@ -23,7 +23,6 @@ class UnhealthyReason(NamedTuple):
     code: str = ReasonCode.NONE
     detail: str = ""
     choices: tuple[str, ...] = ()
-    heals_by_itself: bool = False
     keeps_hosts: bool = False
 
 
@@ -46,7 +45,6 @@ def _parse_reason_fields(metrics: Mapping[str, Any]) -> UnhealthyReason:
         str(metrics["Code"]),
         str(metrics.get("Detail", "")),
         choice_texts,
-        heals_by_itself=bool(metrics.get("HealsByItself")),
         keeps_hosts=bool(metrics.get("KeepsHosts")),
     )
 

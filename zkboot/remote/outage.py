@@ -18,8 +18,6 @@ from zkboot.remote.causes import summarize_cause
 from zkboot.remote.cluster_facts import ClusterFacts, GroupInstance
 from zkboot.remote.health_reasons import UnhealthyReason, parse_reason_from_metrics
 
-PROCESSES_THAT_REPLACE_DEAD_HOSTS = ("HealthCheck", "ReplaceUnhealthy", "Terminate", "Launch")
-
 
 class Outlook(NamedTuple):
     """The answer to whether an outage heals by itself, and the operator's next step."""
@@ -92,12 +90,10 @@ def describe_outage(facts: ClusterFacts) -> list[str]:
 
 
 def _select_witness(facts: ClusterFacts) -> GroupInstance | None:
-    """Return the member whose view of the outage counts: the last to report, among those that have waited long enough to tell."""
+    """Return the member whose view of the outage counts: one that keeps dead hosts, or else the last to report."""
 
     def rank(member: GroupInstance) -> tuple[bool, bool, float]:
-        reason = parse_reason_from_metrics(member.metrics)
-        has_verdict = reason.heals_by_itself or reason.keeps_hosts
-        return has_verdict, not member.is_launching, member.metrics["Time"]
+        return parse_reason_from_metrics(member.metrics).keeps_hosts, not member.is_launching, member.metrics["Time"]
 
     generation_began_at = facts.record.origin.at if facts.record and facts.record.origin else 0.0
     witnesses = (m for m in facts.members if m.metrics.get("Reason") and m.metrics["Time"] >= generation_began_at)
@@ -169,11 +165,7 @@ def _describe_outlook(facts: ClusterFacts, reason: UnhealthyReason) -> str:
         return "not during the pause, unless enough servers still run"
     if reason.keeps_hosts:
         return "not while zkboot keeps the dead hosts, unless enough of them return"
-    if not any(member.is_dead for member in facts.members):
-        return "not known"
-    if any(process.name in PROCESSES_THAT_REPLACE_DEAD_HOSTS for process in facts.suspended_processes):
-        return "not known; a suspended process of Auto Scaling can keep the dead hosts from being replaced"
-    return "not known" + ("; zkboot tries a recovery once EC2 has terminated the dead hosts" if reason.heals_by_itself else "")
+    return "not known"
 
 
 def _choose_next_step(facts: ClusterFacts) -> str:

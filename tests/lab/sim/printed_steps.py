@@ -13,8 +13,7 @@ COMMAND_PATTERN = re.compile(
 )
 TERMINATION_IN_WORDS_PATTERN = re.compile(r"\b[Tt]erminate (it|them|th(e|is|at) instance)\b")
 WAIT_PATTERN = re.compile(r"(^|- |next step: )wait\b")
-# docs/dead-hosts.md lets an operator wait if `status` says that zkboot tries a recovery.
-HEALING_PATTERN = re.compile(r"heals by itself: yes|the ensemble (recovers|heals) by itself|tries a recovery")
+HEALING_PATTERN = re.compile(r"heals by itself: yes|the ensemble (recovers|heals) by itself")
 INSTANCE_PATTERN = re.compile(r"\bi-\w+")
 
 

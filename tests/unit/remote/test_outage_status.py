@@ -29,7 +29,7 @@ NOW = 100_000
 FOLLOWS = {"Quorum": 1, "Znodes": 5, "Decision": "healthy"}
 LEADS = FOLLOWS | {"Voters": 3, "Tolerance": 1}
 ALONE = {"Quorum": 0, "Decision": "wait", "Code": "", "Reason": "waiting: the cause"}
-HEALING = ALONE | {"HealsByItself": True, "TerminationTimeout": 900.0}
+HEALING = ALONE | {"HealsByItself": True, "TerminationTimeout": 900.0}  # as 0.13.0 sends it
 FULL = {"Decision": "wait", "Code": "blocked", "Reason": "waiting: No space left on device", "DiskUsed": 100.0}
 UNHEALTHY = {"unhealthy": True}
 TERMINATING = UNHEALTHY | {"lifecycle": "Terminating:Wait"}
@@ -129,7 +129,7 @@ def test_one_look_tells_who_is_dead_who_has_the_data_and_where_to_go_on() -> Non
     *_, dead, data, cause, outlook, step, last = format_status_text(lose_two_hosts(HEALING)).splitlines()
     assert dead.startswith("dead hosts") and dead.endswith(": i-1, i-2")
     assert data.startswith("has the data, do not terminate: i-3;") and cause == "i-3 says: the cause"
-    assert outlook == "heals by itself: not known; zkboot tries a recovery once EC2 has terminated the dead hosts"
+    assert outlook == "heals by itself: not known"
     assert (step, last) == ("next step: see docs/dead-hosts.md", "down: 0 of 3 instances are known to serve")
 
 
@@ -146,7 +146,7 @@ OUTLOOKS = {
     "an election": (gather({5: ALONE}, {5: ALONE}, {5: ALONE}), "not known", "see docs/troubleshooting.md#no-quorum"),
     "two hang": (gather({120: LEADS}, {120: FOLLOWS}, {5: ALONE}), "not known", "see docs/dead-hosts.md#an-instance-hangs"),
     "kept hosts": (lose_two_hosts(ALONE | {"KeepsHosts": True}), "not while zkboot keeps", "see docs/dead-hosts.md"),
-    "suspended": (lose_two_hosts(HEALING)._replace(suspended_processes=SUSPENDED), "not known; a suspended", "see docs/dead"),
+    "suspended": (lose_two_hosts(HEALING)._replace(suspended_processes=SUSPENDED), "not known", "see docs/dead"),
     "stopped": (gather({}, {}, {5: ALONE}, i1={"state": "stopped"}, i2=UNHEALTHY), "not known", "start the stopped i-1: `aws"),
     "a pause": (gather({5: ALONE}, {5: ALONE}, {5: ALONE})._replace(pause=PAUSE), "not during", "end the pause: `zkboot resume`"),
     "a pause keeps two dead hosts": (lose_two_hosts(ALONE)._replace(pause=PAUSE), "not during", "see docs/dead-hosts.md"),
