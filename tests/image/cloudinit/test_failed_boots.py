@@ -32,7 +32,7 @@ CREATING = r"all 1 instances are registered \(i-\w+\) and no older ensemble exis
 SEEDING = r"this node is the seed of generation 1 \(creating\): building its disk, then starting its server"
 UNUSABLE = r"no server is started and no timer is enabled: the settings cannot be used; `zkboot config` names each problem"
 # A wait names a command once it has lasted for the start limit, which is short in the lab.
-STATUS = r"(; `zkboot status` shows all members; see docs/\S+)?"
+STATUS = r"(; next step: `zkboot status` shows all members; see docs/\S+)?"
 
 
 def in_vain(why: str, result: str = " and created nothing") -> tuple[ExpectedLine, ...]:
@@ -202,14 +202,14 @@ def test_an_instance_that_never_registers(groups: dict[str, Group]) -> None:
     [silent] = [machine for machine in zk.living if machine.said("no command java")]
     [waiting] = [machine for machine in zk.living if machine is not silent]
     here, there = (rf"{m.instance_id} \({re.escape(m.address)}" for m in (waiting, silent))
-    one = rf"1 of 2 instances registered: {here}\); missing: {there}, Pending:Wait\){LAUNCH_HINT}"
+    one = rf"1 of 2 instances registered: {here}\); missing: {there}, Pending:Wait\)"
     why = r"; see /var/log/cloud-init-output\.log on each of them"
     assert_boot_log(
         waiting,
         any_of(rf"waiting: 1 of 2 instances registered: {here}\); missing: 1 not launched yet", REPORTS_BEING_WRITTEN),
-        required_line(f"waiting: {one}"),
-        any_of(f"waiting: {one}", f"waiting: {one}{why}"),
-        required_line(f"{GAVE_UP} and created nothing: {one}{why}"),
+        required_line(f"waiting: {one}{LAUNCH_HINT}"),
+        any_of(f"waiting: {one}{LAUNCH_HINT}", f"waiting: {one}{why}{LAUNCH_HINT}"),
+        required_line(f"{GAVE_UP} and created nothing: {one}{why}{LAUNCH_HINT}"),
         required_line(NOT_SERVING),
     )
 
