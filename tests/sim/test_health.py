@@ -58,7 +58,7 @@ def test_only_a_leader_is_restarted_for_its_tree_and_no_data_is_given_up(
     servers[wrong].gray = "differs"
     directed.run(100)
     assert [one.alive for one in servers] == [True, True, wrong != 2] and not any(node.files.archives for node in nodes)
-    assert wrong == 2 or (f"--instance-ids {nodes[0].id}`" in nodes[0].said and nodes[0].files.notes["impaired"])
+    assert wrong == 2 or ("docs/diverged-data.md#find-the-wrong-member" in nodes[0].said and nodes[0].files.notes["impaired"])
 
 
 @pytest.mark.parametrize(("gray", "said"), [("overloaded", "it is overloaded"), ("stuck", "paused until")])
