@@ -4,12 +4,12 @@ import shlex
 import time
 from typing import Any
 
-from tests.lab.idle_connections import AWS_IDLE_LIMIT_SECONDS
 from tests.tools.aws_check.laptop import RESCUER
 from tests.tools.aws_check.operating import expect, read_server_starts
 from tests.tools.aws_check.scene import BOOT, PYTHON, Instance, Scene
 
-IDLE_SECONDS = AWS_IDLE_LIMIT_SECONDS + 30
+IDLE_LIMIT_SECONDS = 350  # the default of the newest instance types, which the check gives to any type
+IDLE_SECONDS = IDLE_LIMIT_SECONDS + 30
 SPARE_PORT = 2888  # the security group admits it between members, and a follower does not listen on it
 # One more connection idles beside ZooKeeper's, without keep-alive probes. It shows whether AWS has forgotten anything.
 LATE_SPEAKER = f"""
@@ -44,7 +44,7 @@ def let_connections_idle(scene: Scene) -> None:
         for interface in describe(scene.ec2, member)["NetworkInterfaces"]:
             scene.ec2.modify_network_interface_attribute(
                 NetworkInterfaceId=interface["NetworkInterfaceId"],
-                ConnectionTrackingSpecification={"TcpEstablishedTimeout": AWS_IDLE_LIMIT_SECONDS},
+                ConnectionTrackingSpecification={"TcpEstablishedTimeout": IDLE_LIMIT_SECONDS},
             )
     one, other = scene.followers()
     scene.shell.run(one.id, "systemctl restart zookeeper.service")
