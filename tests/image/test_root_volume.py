@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 import pytest
 
-from tests.lab.errors import NotPossibleHere
+from tests.image.blank_disk import attach_blank_disk
 from tests.lab.full import loop
 from tests.lab.programs import run_program
 from tests.lab.vm.disk import PARTITION_TABLE as DEBIAN
@@ -75,23 +75,16 @@ class Disk(NamedTuple):
 def disk(image: Path, tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Disk]:
     """A disk with the partitions of the parameter, or with Debian's. XFS is on partition 1, or on the whole disk."""
     file, table = tmp_path / "disk", getattr(request, "param", DEBIAN)
-    file.touch()
-    os.truncate(file, SIZE)
-    try:
-        device, held = loop.attach(file)
-    except NotPossibleHere as reason:
-        pytest.skip(f"SKIPPED, NOT PROVED: {reason}")
-    try:
-        if table:
-            subprocess.run(["sfdisk", "--quiet", file], input=table, text=True, check=True)
-            subprocess.run(["partx", "--update", device], check=True)
-        root = f"{device}p1" if table else device
-        subprocess.run(["mkfs.xfs", "-q", root], check=True)
-        yield Disk(image, file, device, root)
-    finally:
-        run_program("partx", "--delete", device)
-        os.close(held)
-        file.unlink()
+    with attach_blank_disk(file, SIZE) as device:
+        try:
+            if table:
+                subprocess.run(["sfdisk", "--quiet", file], input=table, text=True, check=True)
+                subprocess.run(["partx", "--update", device], check=True)
+            root = f"{device}p1" if table else device
+            subprocess.run(["mkfs.xfs", "-q", root], check=True)
+            yield Disk(image, file, device, root)
+        finally:
+            run_program("partx", "--delete", device)
 
 
 def describe_table(file: Path) -> str:

@@ -3,13 +3,11 @@
 import os
 import sys
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
 
-from tests.lab.errors import NotPossibleHere
-from tests.lab.full import loop
+from tests.image.blank_disk import attach_blank_disk
 from tests.lab.programs import PACKER, require_program, run_program
 
 PLAYED = {
@@ -62,30 +60,17 @@ cat /var/lib/kept >"$disk"
 @pytest.fixture
 def disk(tmp_path: Path) -> Iterator[str]:
     """A blank disk."""
-    with blank(tmp_path / "disk") as device:
+    with attach_blank_disk(tmp_path / "disk", SIZE) as device:
         yield device
 
 
 @pytest.fixture
 def with_a_log_disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     """The instances have a second blank disk, for the log."""
-    with blank(tmp_path / "log-disk") as device:
+    with attach_blank_disk(tmp_path / "log-disk", SIZE) as device:
         monkeypatch.setenv("log_disk", device)
         monkeypatch.setenv("log_volume", "/var/lib/zookeeper/log")
         yield
-
-
-@contextmanager
-def blank(file: Path) -> Iterator[str]:
-    """Yield a device that keeps its content in this new file."""
-    file.touch()
-    os.truncate(file, SIZE)
-    try:
-        device, held = loop.attach(file)
-    except NotPossibleHere as reason:
-        pytest.skip(f"SKIPPED, NOT PROVED: {reason}")
-    yield device
-    os.close(held)
 
 
 @pytest.fixture
@@ -162,7 +147,7 @@ def test_a_file_system_that_lost_a_file_waits_for_a_person(instance: Callable[[s
 
 def test_a_power_cut_after_the_first_mount_loses_nothing(instance: Callable[[str, str], list[str]], tmp_path: Path) -> None:
     """A copy of a loop device's file has what was synced, and nothing from the page cache of its file system."""
-    with blank(tmp_path / "root") as root:
+    with attach_blank_disk(tmp_path / "root", SIZE) as root:
         run_program("mkfs.ext4", "-q", root)
         number = os.stat(root).st_rdev
         mount = f"mknod /dev/root b {os.major(number)} {os.minor(number)}; mount /dev/root /var/lib/zkboot"

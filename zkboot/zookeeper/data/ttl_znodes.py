@@ -34,7 +34,6 @@ def require_ttl_support(settings: Settings, reader: DataFolderReader) -> None:
     """
     if not has_extended_types(settings) and (paths := find_ttl_paths(reader)):
         raise IncompatibleSettings(
-            # `zkboot status --cluster` shortens a long message in its middle, so the way out stands last.
             "this node's server lacks extendedTypesEnabled, so as the leader it would delete all znodes with a time to live,"
             f" such as {min(paths)!r} ({len(paths)} in all). Set zookeeper.extra.extendedTypesEnabled = true again"
         )
