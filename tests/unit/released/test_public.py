@@ -18,7 +18,7 @@ CHANGED_DEFAULTS = {
 
 
 def test_each_release_has_its_list():
-    assert {"0.1.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0", "0.11.0", "0.12.0", "0.13.0"} <= RELEASES.keys() == PYTHON_NAMES.keys()
+    assert {"0.1.0", *(f"0.{minor}.0" for minor in range(7, 15))} <= RELEASES.keys() == PYTHON_NAMES.keys()
 
 
 def test_nothing_public_was_lost():
