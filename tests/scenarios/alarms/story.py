@@ -17,6 +17,7 @@ from tests.lab.alarms import Document, GroupMetrics, load_alarms, load_boot_fail
 from tests.lab.group import Group
 from tests.lab.laptop import CLUSTER, LOG_GROUP, SsmAgents, StackRegion, open_stack_region, ship_metrics_to_log_group
 from tests.lab.machines import Machine
+from tests.lab.network import Network
 from tests.lab.restores import ensure_current_backup
 from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS
 from tests.lab.settings import LONG_TIMEOUTS, deep_merge
@@ -179,11 +180,11 @@ class AlarmStory:
 
 
 @contextmanager
-def open_alarm_story(folder: Path) -> Iterator[AlarmStory]:
+def open_alarm_story(folder: Path, network: Network | None) -> Iterator[AlarmStory]:
     shipped: list[Document] = []
     with (
         pytest.MonkeyPatch.context() as patch,
-        open_stack_region() as region,
+        open_stack_region(network) as region,
         ship_metrics_to_log_group(region, shipped=shipped) as journal,
         region.signed_in("rescuer"),
     ):

@@ -1,5 +1,6 @@
 """The alarms of the ensemble, its members and its group."""
 
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
@@ -9,6 +10,7 @@ from tests.lab import ensemble, gray, vault
 from tests.lab.group import BUCKET, Group
 from tests.lab.laptop import CLUSTER
 from tests.lab.machines import Machine
+from tests.lab.network import Namespaces
 from tests.lab.on_call import type_block
 from tests.lab.region import REGION
 from tests.lab.restores import ensure_current_backup
@@ -20,10 +22,11 @@ from tests.lab.scenario_helpers import (
     wait_serving_after_restart,
     watch_launches,
 )
+from tests.lab.status_checks import closed_ports
 from tests.lab.zk_data import without_newest_lists, write_snapshot
 from tests.scenarios.alarms.skipped_time import HOUR, MINUTE
 from tests.scenarios.alarms.story import AlarmStory
-from tests.tools.apps.lab import hosted
+from tests.tools.apps.lab import hosted, records
 from zkboot.settings.keys import Timing
 from zkboot.zookeeper.file_formats import data_files
 from zkboot.zookeeper.protocol.tcp_timeouts import PIDFD_GETFD_SYSCALL
@@ -39,27 +42,30 @@ def kill_server(zk: Group, machine: Machine) -> None:
     zk.wait_until(lambda: not machine.server_pid, "the server has ended")
 
 
-def test_one_host_dies_and_then_another(story: AlarmStory) -> None:
+@pytest.mark.parametrize("story", [Namespaces], indirect=True)
+def test_a_security_group_closes_the_ports_of_a_member(story: AlarmStory) -> None:
+    closed = story.launch(3).followers()[0]
+    with ExitStack() as rules:
+        rules.enter_context(closed_ports(closed, 2888, 3888, ingress=True))
+        with story.alarm("no-tolerance") as reader:
+            reader.run_the_mails_command(f"cannot connect to {closed.instance_id} at ports 2888, 3888", "0 more may fail")
+            reader.follow("troubleshooting.md#members-cannot-connect")
+            rules.close()
+            reader.type("zkboot status --wait")
+
+
+def test_the_way_to_cloudwatch_logs_is_lost(story: AlarmStory) -> None:
     zk = story.launch(3)
-    first, second = zk.followers()
-    first.power_cut()
-    with story.alarm("no-tolerance") as tolerance_reader:
-        story.skip(2 * MINUTE)
-        tolerance_reader.run_the_mails_command(f"{first.instance_id} … no report", "0 more may fail")
-        tolerance_reader.follow("troubleshooting.md#a-member-is-down")
-        tolerance_reader.look("zkboot status --live", "0 more may fail", "silent")
-        second.power_cut()
-        for machine in (first, second):
-            story.region.autoscaling.fail(machine.instance_id)
-        with story.alarm("no-quorum") as reader:
-            story.skip(2 * MINUTE)
-            reader.run_the_mails_command("docs/dead-hosts.md")
-            reader.look("zkboot status", "dead hosts")
-            reader.follow("dead-hosts.md")
-            for machine in (first, second):
-                story.region.autoscaling.move_to_sound_host(machine.instance_id)
-                machine.power_on()
-        zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
+    for machine in zk.living:
+        machine.set_environment(ZKBOOT_LAB_JOURNAL=str(machine.root / "no-journal"))
+    with story.alarm("no-quorum", for_missing_data=True) as reader:
+        story.skip(4 * MINUTE)
+        assert story.list_firing() == {"no-quorum", "no-tolerance", "halted", "disk-filling", "no-fresh-backup"}
+        assert "down" not in reader.run_the_mails_command("unknown: ")
+        reader.follow("#several-alarms-at-once")
+        assert "healthy" in reader.type("zkboot plan")
+        for machine in zk.living:
+            machine.set_environment(**story.environment)
 
 
 def test_the_record_is_deleted_and_the_member_reboots(story: AlarmStory) -> None:
@@ -109,6 +115,27 @@ def test_a_follower_is_stuck_and_then_one_voter_cannot_upload(story: AlarmStory)
         reader.follow("#why-nothing-reaches-the-bucket")
         reader.look("zkboot logs --unit zkboot-stream", "the instance role needs the permission")
         denial.end()
+
+
+def test_a_follower_loads_a_wrong_tree(story: AlarmStory) -> None:
+    zk = story.launch(3)
+    follower = zk.followers()[0]
+    with ensemble.client(follower.address, 30) as client:
+        client.create("/precious", b"the truth")
+        client.create("/later")
+    server = follower.server_pid
+    with between_cycles(follower):
+        kill_server(zk, follower)
+        gray.falsify_log_entry(follower.root / "vol/data", b"the truth")
+    wait_serving_after_restart(zk, follower, server)
+    with story.alarm("impaired") as reader:
+        reader.run_the_mails_command(f"WARNING: … {follower.instance_id}")
+        reader.follow("diverged-data.md")
+        reader.look("zkboot status --live", promised=("the tree of server … differed from the leader's",))
+        reader.follow("#find-the-wrong-member")
+        comparison = "zkboot restore --path / --before '1s ago' --dry-run --instance ID"
+        assert "/precious" in reader.type(comparison, {"ID": follower.instance_id})
+        story.region.take(follower)
 
 
 def drop_newest_acl_from_snapshot(folder: Path) -> None:
@@ -203,3 +230,24 @@ def test_the_role_may_no_longer_use_route_53(story: AlarmStory) -> None:
         status = reader.run_the_mails_command("the DNS records cannot be updated")
         reader.run_the_warnings_command(status, "the instance role needs the permission route53:")
         denial.end()
+
+
+def test_the_dns_records_lead_to_an_instance_of_another_ensemble(story: AlarmStory) -> None:
+    dns = hosted(story.region)
+    member = story.launch(1, {"dns": dns}).leader()
+    route53, ec2 = story.region.client("route53"), story.region.client("ec2", vault.VAULT_REGION)
+    (other,) = ec2.run_instances(ImageId="ami-12c6146b", MinCount=1, MaxCount=1)["Instances"]
+    record = {"Name": dns["name"], "Type": "A", "TTL": 60, "ResourceRecords": [{"Value": other["PrivateIpAddress"]}]}
+
+    def change_record(action: str) -> None:
+        changes = [{"Action": action, "ResourceRecordSet": record}]
+        route53.change_resource_record_sets(HostedZoneId=dns["zone_id"], ChangeBatch={"Changes": changes})
+
+    change_record("UPSERT")
+    story.skip(HOUR)
+    with story.alarm("dns-failed") as reader:
+        status = reader.run_the_mails_command("the DNS records cannot be updated")
+        reader.run_the_warnings_command(status, f"they lead elsewhere, and {other['InstanceId']}")
+        reader.follow("rehearsals-and-moves.md#two-clusters-have-one-dns-name")
+        change_record("DELETE")
+    assert records(route53, dns["zone_id"])[dns["name"]] == {member.address}

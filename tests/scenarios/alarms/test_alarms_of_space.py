@@ -14,6 +14,7 @@ from tests.lab import ensemble
 from tests.lab.alarm_watcher import power_off_and_limit_volume
 from tests.lab.group import Group
 from tests.lab.machines import VOLUME_MARKER
+from tests.lab.on_call import type_block
 from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS
 from tests.scenarios.alarms.story import AlarmStory
 
@@ -47,10 +48,14 @@ def enlarge(disk: Path) -> None:
     subprocess.run(["mount", "-o", f"remount,size={2 * DISK_MIB}m", disk], check=True)
 
 
-def write_until_it_fails(zk: Group, count: int) -> None:
+def write_until_it_fails(zk: Group, count: int) -> int:
+    """Write `count` large znodes at most, and return how many were acknowledged."""
+    written = 0
     with suppress(KazooException, KazooTimeoutError), ensemble.client(zk.living[0].address, 10) as client:
-        for _ in range(count):
+        while written < count:
             client.create_async("/jobs/", bytes(100_000), sequence=True, makepath=True).get(timeout=10)
+            written += 1
+    return written
 
 
 def test_each_disk_of_a_member_with_a_data_volume_and_a_log_volume_fills(disks: dict[str, Path], story: AlarmStory) -> None:
@@ -128,3 +133,16 @@ def test_a_client_leaks_watches(story: AlarmStory) -> None:
             reader.follow("full-heap.md")
             reader.follow("#watches-fill-the-heap")
             client.stop()
+
+
+def test_the_heap_is_full(story: AlarmStory) -> None:
+    zk = story.launch(1, {"zookeeper": {"heap": "48m"}})
+    zk.wait_until(
+        lambda: not write_until_it_fails(zk, 1000) and zk.living[0].said("has ended soon after"),
+        "the tree no longer fits into the heap",
+        LONG_TIMEOUT_SECONDS,
+    )
+    with story.alarm("no-quorum") as reader:
+        reader.look("zkboot status", "the server ran out of memory")
+        reader.follow("full-heap.md")
+        type_block("full-heap.md", "zkboot heap")
