@@ -60,7 +60,8 @@ def test_the_way_to_cloudwatch_logs_is_lost(story: AlarmStory) -> None:
         machine.set_environment(ZKBOOT_LAB_JOURNAL=str(machine.root / "no-journal"))
     with story.alarm("no-quorum", for_missing_data=True) as reader:
         story.skip(4 * MINUTE)
-        assert story.list_firing() == {"no-quorum", "no-tolerance", "halted", "disk-filling", "no-fresh-backup"}
+        five_alarms = {"no-quorum", "no-tolerance", "halted", "disk-filling", "no-fresh-backup"}
+        story.wait_until(lambda: story.list_firing() == five_alarms, "the five alarms for missing data fire")
         assert "down" not in reader.run_the_mails_command("unknown: ")
         reader.follow("#several-alarms-at-once")
         assert "healthy" in reader.type("zkboot plan")
@@ -123,6 +124,7 @@ def test_a_follower_loads_a_wrong_tree(story: AlarmStory) -> None:
     with ensemble.client(follower.address, 30) as client:
         client.create("/precious", b"the truth")
         client.create("/later")
+    ensure_current_backup(zk, zk.leader())  # otherwise the follower could send its wrong log to the stream
     server = follower.server_pid
     with between_cycles(follower):
         kill_server(zk, follower)

@@ -2,8 +2,9 @@
 
 import shutil
 import subprocess
+import threading
 from collections.abc import Iterator
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 import pytest
@@ -48,14 +49,28 @@ def enlarge(disk: Path) -> None:
     subprocess.run(["mount", "-o", f"remount,size={2 * DISK_MIB}m", disk], check=True)
 
 
-def write_until_it_fails(zk: Group, count: int) -> int:
-    """Write `count` large znodes at most, and return how many were acknowledged."""
-    written = 0
+def write_until_it_fails(zk: Group, count: int) -> None:
     with suppress(KazooException, KazooTimeoutError), ensemble.client(zk.living[0].address, 10) as client:
-        while written < count:
+        for _ in range(count):
             client.create_async("/jobs/", bytes(100_000), sequence=True, makepath=True).get(timeout=10)
-            written += 1
-    return written
+
+
+@contextmanager
+def run_away(zk: Group) -> Iterator[None]:
+    """Let a client write whenever the server serves. A server that has run out of memory may come back for a while."""
+    stopped = threading.Event()
+
+    def write() -> None:
+        while not stopped.wait(0.1):
+            write_until_it_fails(zk, 100)
+
+    writer = threading.Thread(target=write, daemon=True)
+    writer.start()
+    try:
+        yield
+    finally:
+        stopped.set()
+        writer.join()
 
 
 def test_each_disk_of_a_member_with_a_data_volume_and_a_log_volume_fills(disks: dict[str, Path], story: AlarmStory) -> None:
@@ -137,12 +152,11 @@ def test_a_client_leaks_watches(story: AlarmStory) -> None:
 
 def test_the_heap_is_full(story: AlarmStory) -> None:
     zk = story.launch(1, {"zookeeper": {"heap": "48m"}})
-    zk.wait_until(
-        lambda: not write_until_it_fails(zk, 1000) and zk.living[0].said("has ended soon after"),
-        "the tree no longer fits into the heap",
-        LONG_TIMEOUT_SECONDS,
-    )
-    with story.alarm("no-quorum") as reader:
-        reader.look("zkboot status", "the server ran out of memory")
-        reader.follow("full-heap.md")
-        type_block("full-heap.md", "zkboot heap")
+    with ExitStack() as client:
+        client.enter_context(run_away(zk))
+        with story.alarm("no-quorum") as reader:
+            reader.look("zkboot status", "the server ran out of memory")
+            reader.follow("full-heap.md")
+            reader.look("zkboot top", promised=("/jobs",))
+            client.close()
+            type_block("full-heap.md", "zkboot heap")
