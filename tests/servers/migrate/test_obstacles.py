@@ -76,6 +76,10 @@ def test_the_options_of_the_jvm_become_settings(settings: Settings, tmp_path: Pa
     assert "-javaagent" in str(found.change_notices)
 
 
+def test_a_misspelled_property_of_the_old_server_is_named(settings: Settings) -> None:
+    assert "did you mean snapSizeLimitInKb?" in str(checked(settings, "snapSizeLimitInKB=1000\n").change_notices)
+
+
 def test_a_hidden_password_that_was_pasted_is_refused(settings: Settings) -> None:
     (found,) = start_checks.find_start_obstacles(
         settings._replace(zookeeper=Zookeeper(extra={"ssl.keyStore.password": "..."})), None

@@ -9,10 +9,14 @@ import pytest
 
 from tests.lab.laptop import CLUSTER, LOG_GROUP, StackRegion, open_stack_region, run_zkboot_cli
 from tests.lab.region import BUCKET
+from tests.lab.sample_cycle import DATA, IDENTITY, RECORD
 from tests.lab.schema import parse_and_validate
 from zkboot.aws.cloudwatch_logs import LogGroup, StoredLogEvent
+from zkboot.model import Report, ReportedState
+from zkboot.record import store
 from zkboot.remote import cluster_facts, console, discovery, recovery_facts, rollout_wait
 from zkboot.remote.request import Request
+from zkboot.tls.tls_stages import TlsStage
 
 
 @pytest.fixture(scope="module")
@@ -44,6 +48,25 @@ def test_the_backups_of_a_stack_that_is_gone_need_only_the_bucket(region: StackR
         in run_zkboot_cli("backups", "--region", "eu-west-1", cluster="gone").err
     )
     assert run_zkboot_cli("backups", "--set", f"aws.bucket={BUCKET}", cluster="gone").code == 0
+
+
+def test_a_zone_in_place_of_a_region_is_named(region: StackRegion) -> None:
+    typed = run_zkboot_cli("status", "--region", "eu-west-1a")
+    assert typed.code == 2 and "eu-west-1a is not a region such as eu-west-1" in typed.err
+
+
+def test_only_a_living_member_with_other_settings_holds_up_tls(region: StackRegion, monkeypatch: pytest.MonkeyPatch) -> None:
+    living = [cluster_facts.GroupInstance(name, "a", "InService") for name in ("i-1", "i-2")]
+    stages = {"i-1": TlsStage.TLS_ONLY, "i-2": TlsStage.PLAIN, "i-3": TlsStage.PLAIN}
+    reports = {
+        name: Report(name, "", ReportedState.DATA, IDENTITY, 1, 1, DATA, (), desired_tls_stage=stage)
+        for name, stage in stages.items()
+    }
+    monkeypatch.setattr(cluster_facts, "_load_living_instances", lambda *_: living)
+    monkeypatch.setattr(store, "read_record", lambda *_: (RECORD, ""))
+    monkeypatch.setattr(store, "read_reports", lambda *_: reports)
+    facts = cluster_facts.gather_cluster_facts(discovery.load_cluster_settings(CLUSTER, None, {"zookeeper.tls": "on"}))
+    assert (facts.tls_stages_left, facts.tls_holdouts) == (TlsStage.TLS_ONLY, ("i-2",))
 
 
 def test_a_launch_that_aws_refuses_ends_the_wait(region: StackRegion, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -48,6 +48,7 @@ class Handler(BaseHTTPRequestHandler):
         asked, status = json.loads(self.rfile.read(int(self.headers["Content-Length"]))), 200
         if "CommandId" in asked:
             told = self.server.state(asked["CommandId"].strip("-"))
+            status = 400 if "__type" in told else 200
         else:
             self.server.sent.append(level := asked["DocumentName"].rpartition("-")[2])
             self.server.request = base64.urlsafe_b64decode(asked["Parameters"]["request"][0])
@@ -99,6 +100,20 @@ def test_the_outcome_is_unknown(ssm: Ssm, sends: list[str], state: dict[str, Any
     with pytest.raises(UnknownFact, match=r"^the outcome on i-1 is unknown: .*`zkboot logs ") as raised:
         ssm.run()
     assert "nothing was done" not in str(raised.value) and raised.value.exit_code == 3
+
+
+def test_a_command_that_ssm_gives_up_is_named_with_the_reason(ssm: Ssm) -> None:
+    ssm.state = lambda level: {"Status": "Failed", "StatusDetails": "Undeliverable", "ResponseCode": -1}
+    with pytest.raises(UnknownFact, match="Run Command ended with Undeliverable"):
+        ssm.run()
+
+
+def test_a_refused_look_at_the_result_ends_the_wait_at_once(ssm: Ssm) -> None:
+    looks: list[str] = []
+    ssm.state = lambda level: looks.append(level) or {"__type": "AccessDeniedException"}
+    with pytest.raises(UnknownFact, match="ssm:GetCommandInvocation"):
+        ssm.run()
+    assert len(looks) == 1
 
 
 def test_a_long_command_is_waited_for_while_its_agent_answers(ssm: Ssm) -> None:

@@ -67,6 +67,8 @@ class PaperServer:
         self.version = "3.9.5"
         self.config_version = 0
         self.is_port_closed = False  # to the other machines
+        self.late_words: tuple[bytes, ...] = ()  # the four-letter words that it does not answer in time
+        self.live_conf = ""  # what its answer to `conf` adds
         self.start()
 
     def read_properties(self) -> dict[str, str]:
@@ -150,11 +152,14 @@ class PaperServer:
         self.ensemble.outputs.append("".join(self.ensemble.capsys.readouterr()))
         return self.ensemble.outputs[-1]
 
-    def answer(self, word: bytes) -> str:
+    def answer(self, word: bytes) -> str | None:
+        if word in self.late_words:
+            return None
         allowed = self.properties.get("4lw.commands.whitelist", "")
         if word != b"srvr" and word.decode() not in allowed and "*" not in allowed:
             return four_letter_words.NOT_WHITELISTED_TEXT
         served = f"Zookeeper version: {self.version}\nZxid: 0x1\nMode: {self.mode()}\n"
+        served += self.live_conf if word == b"conf" else ""
         return served if self.mode() else four_letter_words.NOT_SERVING_TEXT
 
     def read_configuration_text(self) -> str:

@@ -67,6 +67,33 @@ def test_a_prepared_server_is_ready_only_if_a_vote_is_left(
     assert {advises_a_stop(server) for server in others} == {has_spare}
 
 
+def test_a_server_that_runs_without_serving_holds_back_each_restart(ensemble: PaperEnsemble) -> None:
+    first, _, last = ensemble.start(Shape(properties=f"{PORT_LINE}forceSync=no\n"))
+    assert advises_a_stop(first)
+    ensemble.members.remove(last)
+    assert f"no client is served by server {last.id}" in first.check() and not advises_a_stop(first)
+
+
+def test_a_server_whose_figures_come_late_is_checked_all_the_same(ensemble: PaperEnsemble) -> None:
+    first, *_ = servers = ensemble.start(Shape())
+    for server in servers:
+        server.late_words = (b"mntr",)
+    assert "server 1, 2, 3 could not run beside one that zkboot has started" in first.check()
+
+
+def test_a_loopback_address_in_the_file_itself_is_not_blamed_on_a_host_name(ensemble: PaperEnsemble) -> None:
+    first, *_ = ensemble.start(Shape())
+    replace_in_file(first.file, re.escape(first.address), "127.0.0.1")
+    assert "own line has the address 127.0.0.1" in (output := first.check()) and "/etc/hosts" not in output
+
+
+def test_a_limit_that_only_a_running_server_tells_is_carried_over(ensemble: PaperEnsemble) -> None:
+    first, *_ = servers = ensemble.start(Shape(properties=f"{PORT_LINE}4lw.commands.whitelist=*\n"))
+    for server in servers:
+        server.live_conf = "maxClientCnxns=200\n"
+    assert "max_client_cnxns = 200" in first.check()
+
+
 def test_a_server_behind_a_closed_port_is_not_called_down(ensemble: PaperEnsemble) -> None:
     first, *others = ensemble.start(Shape())
     for server in others:

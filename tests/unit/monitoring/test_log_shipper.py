@@ -203,6 +203,25 @@ def test_shipping_goes_on_if_its_place_cannot_be_stored(tmp_path: Path, monkeypa
     assert len(told) == 1 and told[0].endswith("; after a restart, the entries from now on are sent again")
 
 
+def test_a_place_that_cannot_be_stored_is_told_of_at_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (told,), _ = shipped(tmp_path, monkeypatch, line("one", 42), ":", place="no/folder/shipped.json")
+    assert "how far the journal was sent cannot be written" in told
+
+
+def test_an_entry_that_is_longer_than_a_read_arrives_whole(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(journal, "CHUNK_BYTES", 16)
+    assert shipped(tmp_path, monkeypatch, line("one", 42), line("two", 43)) == ([], ["one", "two"])
+
+
+def test_a_flood_of_entries_is_held_in_memory_only_up_to_one_batch(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    entry = journal.parse_entry(json.dumps({**ENTRY, "_SYSTEMD_UNIT": "zookeeper.service", "MESSAGE": "x" * 300_000}).encode())
+    flood = [entry] * 10
+    monkeypatch.setattr(log_shipper, "BATCH_WINDOW_SECONDS", 600.0)
+    monkeypatch.setattr(JournalShipper, "_read_entries", lambda _: [flood.pop()] if flood else [])
+    shipper = JournalShipper(None, "", str(tmp_path / "shipped.json"), print, lambda: True)  # type: ignore[arg-type]
+    assert len(shipper._collect_entries().entries) == 4
+
+
 def test_entries_from_before_the_clock_was_set_back_are_not_sent_as_future_ones(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

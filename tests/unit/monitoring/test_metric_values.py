@@ -143,6 +143,11 @@ def test_the_tolerance_counts_the_voters_that_work(
     assert member.values("Voters", "Tolerance", "Spares") == [None] * 3
 
 
+@pytest.mark.parametrize("figure", ["zk_quorum_size", "zk_synced_followers"])
+def test_the_tolerance_is_unknown_if_the_leader_leaves_out_a_figure(figure: str) -> None:
+    assert "Tolerance" not in dict(metrics_collector.collect_leader_metrics({figure: "3"}, {}))
+
+
 def test_an_observer_measures_its_lag_against_the_leader(member: Member) -> None:
     servers = (Server(1, OWN, Role.OBSERVER), Server(2, OTHER))
     dynamic_config.write_committed(str(member.folder), Configuration(1, servers))

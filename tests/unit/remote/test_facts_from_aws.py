@@ -12,7 +12,16 @@ from zkboot.aws.cloudwatch_logs import LogGroup, StoredLogEvent
 from zkboot.errors import EXIT_USAGE, EXIT_WAITING, UnknownFact, UsageError
 from zkboot.model import GenerationState, RollingRestart
 from zkboot.remote import cluster_facts, cluster_warnings, member_selection, recovery_facts
-from zkboot.remote.cluster_facts import ClusterFacts, GroupInstance, InstanceRefresh, ScalingActivity, SuspendedProcess
+from zkboot.remote.cluster_facts import (
+    ClusterFacts,
+    Ec2Description,
+    GroupInstance,
+    InstanceRefresh,
+    ScalingActivity,
+    SuspendedProcess,
+)
+from zkboot.remote.instance_problems import find_instance_problems
+from zkboot.settings.keys import Aws, Settings, Timing
 from zkboot.tls.auth_problems import RESTART_ADVICE
 
 NOW = 10_000.0
@@ -91,6 +100,36 @@ def test_a_launch_is_timed_by_its_own_activity() -> None:
     facts = ClusterFacts("orders", NOW, 2, (), activities=activities)
     members = instance(lifecycle="Pending:Wait"), instance(), instance("i-3", lifecycle="Pending")
     assert [facts.seconds_since_launch(member) for member in members] == [90, 0, 0]
+
+
+@pytest.mark.parametrize(
+    ("launched_ago", "console", "problem", "is_serious"),
+    [
+        (30, "", "i-1 is booting", False),
+        (900, "", "i-1 is booting", False),
+        (900, "no route", "i-1 is still booting after 15 min, or sends no metrics: no route", True),
+    ],
+)
+def test_a_new_instance_without_metrics_is_judged_by_its_age_and_its_console(
+    launched_ago: float, console: str, problem: str, is_serious: bool
+) -> None:
+    launch = ScalingActivity("Launching i-1", "InProgress", "", NOW - launched_ago)
+    facts = facts_after(lifecycle="Pending:Wait", console_summary=console)._replace(activities=(launch,))
+    assert [(found.problem, found.serious) for found in find_instance_problems(facts)] == [(problem, is_serious)]
+
+
+def test_the_reports_are_read_only_if_instances_should_run_and_no_leader_is_known() -> None:
+    without_leader = facts_after(sent(10, {"Quorum": 0}))
+    assert without_leader.needs_reports and not without_leader._replace(desired=0).needs_reports
+    assert not facts_after(sent(10, SERVES | {"Voters": 1, "Tolerance": 0})).needs_reports
+
+
+def test_the_metrics_of_a_member_that_sends_seldom_are_read_far_enough_back(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(cluster_facts, "LogGroup", lambda *_: Events([sent(250, SERVES)]))
+    monkeypatch.setattr(cluster_facts, "fetch_ec2_descriptions", lambda *_: {"i-1": Ec2Description("running")})
+    settings = Settings("orders", Aws("bucket"), timing=Timing(recover_interval=300))
+    (member,) = cluster_facts._load_living_instances(settings, [instance()], NOW, cluster_facts.BestEffortCalls(strict=True))
+    assert member.serves
 
 
 def test_each_group_gets_one_sentence_for_its_suspended_processes() -> None:
