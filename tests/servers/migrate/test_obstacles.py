@@ -80,6 +80,11 @@ def test_a_misspelled_property_of_the_old_server_is_named(settings: Settings) ->
     assert "did you mean snapSizeLimitInKb?" in str(checked(settings, "snapSizeLimitInKB=1000\n").change_notices)
 
 
+def test_the_file_of_the_running_server_counts_and_not_the_one_with_the_usual_name(settings: Settings) -> None:
+    Path(settings.node.conf_dir, "zoo.cfg").write_text(f"dataDir={settings.node.data_dir}\ntickTime=2000\n")
+    assert checked(settings, "maxClientCnxns=7\n").settings_to_add["zookeeper.max_client_cnxns"] == "7"
+
+
 def test_a_hidden_password_that_was_pasted_is_refused(settings: Settings) -> None:
     (found,) = start_checks.find_start_obstacles(
         settings._replace(zookeeper=Zookeeper(extra={"ssl.keyStore.password": "..."})), None

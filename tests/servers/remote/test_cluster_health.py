@@ -100,6 +100,7 @@ CASES = {
     "halted": (cluster({}, ALONE, HALTS), "halted", "halted", "i-3: halted: choose"),
     "a halt from before the wait": (cluster(LEADS, FOLLOWS, HALTS | {"Time": 900}), "halted", "halted", ""),
     "scaled to zero": (WELL._replace(desired=0, members=()), "off", "", ""),
+    "scaled to zero between two stages of TLS": (WELL._replace(desired=0, members=(), tls_stages_left=2), "off", "", ""),
     "scaled up": (WELL._replace(desired=5), "degraded", "2 to launch", ""),
     "scaled down": (WELL._replace(desired=1), "healthy", "2 to terminate", ""),
     "metrics from before the end": (
@@ -184,6 +185,15 @@ def test_a_failed_launch_has_its_own_cure(status: str, message: str, cure: str) 
         WELL._replace(desired=5, activities=(ScalingActivity("Launching", status, message, 990),))
     )
     assert cure in obstacle.next_step
+
+
+@pytest.mark.parametrize(("codes", "ends_wait"), [(("blocked", "blocked"), True), (("", "blocked"), False)])
+def test_a_new_instance_ends_a_wait_only_if_it_was_blocked_twice(codes: tuple[str, str], ends_wait: bool) -> None:
+    facts = launching("MidLifecycleAction", 600, Reason="words", Code="blocked")
+    reasons = tuple(health_reasons.UnhealthyReason("words", code) for code in codes)
+    facts = facts._replace(members=(*facts.members[:2], facts.members[2]._replace(reasons=reasons)))
+    found = [error.problem for error in cluster_health.find_rollout_blockers(facts, 800, 920)]
+    assert found == ["i-3 cannot join: words"] * ends_wait
 
 
 def test_the_tolerance_counts_a_failure_that_the_leader_has_not_reported_yet() -> None:

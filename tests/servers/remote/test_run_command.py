@@ -108,6 +108,13 @@ def test_a_command_that_ssm_gives_up_is_named_with_the_reason(ssm: Ssm) -> None:
         ssm.run()
 
 
+def test_a_request_is_not_repeated_for_ever(ssm: Ssm) -> None:
+    ssm.sends, ssm.state = ["ThrottlingException"] * 50, lambda level: ended(0)
+    with pytest.raises(UnknownFact, match="ThrottlingException"):
+        ssm.run()
+    assert len(ssm.sent) == run_command.MAX_ATTEMPTS
+
+
 def test_a_refused_look_at_the_result_ends_the_wait_at_once(ssm: Ssm) -> None:
     looks: list[str] = []
     ssm.state = lambda level: looks.append(level) or {"__type": "AccessDeniedException"}

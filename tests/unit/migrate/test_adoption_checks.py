@@ -178,6 +178,18 @@ def test_what_zkboot_changes_all_the_same_is_said() -> None:
         assert len([change for change in changed if part in change]) == 1
 
 
+@pytest.mark.parametrize(
+    ("theirs", "is_warned"),
+    [
+        ({"clientPort": "2181"}, True),
+        ({"server.1": "10.0.0.1:2888:3888;2181"}, True),
+        ({"clientPort": "2181", "clientPortAddress": "10.0.0.1"}, False),
+    ],
+)
+def test_clients_on_the_same_machine_are_told_that_localhost_ends(theirs: dict[str, str], is_warned: bool) -> None:
+    assert ("cannot use localhost" in str(compared(**theirs).change_notices)) == is_warned
+
+
 def test_what_zkboot_cannot_live_with_is_refused() -> None:
     (why,) = compared(skipACL="yes").obstacles
     assert why.startswith("with skipACL=yes everyone could read and change every znode: ")

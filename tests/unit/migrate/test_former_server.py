@@ -1,11 +1,15 @@
 """How `zkboot adopt` recognizes a server that it has not started. A folder stands for the server's folder in /proc."""
 
+import os
+from functools import partial
 from pathlib import Path
 
 import pytest
 
+from zkboot.errors import ZkbootError
 from zkboot.migrate import adoption_checks, former_server
 from zkboot.migrate.former_server import FormerServer
+from zkboot.settings.keys import Node
 from zkboot.zookeeper.process.jvm import MAIN_CLASS
 
 
@@ -64,3 +68,14 @@ def test_only_the_servers_own_unit_is_to_be_switched_off(process: Path, unit: st
 def test_an_address_belongs_to_this_machine_only_if_an_interface_has_it() -> None:
     assert adoption_checks._is_address_of_this_machine("127.0.0.1")
     assert not adoption_checks._is_address_of_this_machine("192.0.2.1")  # reserved for documentation; nothing is sent
+
+
+def test_another_users_server_needs_root(monkeypatch: pytest.MonkeyPatch) -> None:
+    server = FormerServer(4711, 480, (), "zoo.cfg", {"dataDir": "/data"}, "", "")
+    monkeypatch.setattr(former_server, "iter_running_servers", lambda: [server])
+    for uid in (0, 480):
+        monkeypatch.setattr(os, "geteuid", partial(int, uid))
+        assert former_server.find_former_server(Node()) == server
+    monkeypatch.setattr(os, "geteuid", lambda: 1000)
+    with pytest.raises(ZkbootError, match="run this with sudo"):
+        former_server.find_former_server(Node())

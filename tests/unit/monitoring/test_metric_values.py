@@ -12,6 +12,7 @@ from zkboot.backup import age_file
 from zkboot.host.clock import SystemClock
 from zkboot.model import Configuration, Mode, ProbeResult, ReasonCode, Role, Server
 from zkboot.monitoring import metrics_collector
+from zkboot.monitoring.metrics import METRICS
 from zkboot.monitoring.metrics_collector import HEALTHY_OUTCOME, CycleOutcome
 from zkboot.monitoring.notices import Notice, save_notice
 from zkboot.settings.keys import Aws, Backup, Node, Settings, Zookeeper
@@ -73,6 +74,17 @@ def test_a_member_without_a_fault_raises_no_alarm(member: Member) -> None:
     assert document["_aws"]["Timestamp"] == NOW * 1000 and "i-1" in document.values()
     absent = {"RestartDue", "Moved", "BackupAge", "Latency", "HeapUsed", "Pulse", "Tolerance", "DnsFailure", "ZoneMajority"}
     assert not document.keys() & {*absent, "Reason", "DnsError", "AuthError", "Notices", "NoBackup", "ClosedPorts", "NotInDns"}
+
+
+def test_cloudwatch_is_told_of_each_metric_once(member: Member) -> None:
+    document = member.publish()
+    declared = [
+        (metric["Name"], directive["Dimensions"])
+        for directive in document["_aws"]["CloudWatchMetrics"]
+        for metric in directive["Metrics"]
+    ]
+    assert sorted(name for name, _ in declared) == sorted(METRICS.keys() & document)
+    assert dict(declared)["Quorum"] == [["Cluster"]] and dict(declared)["DiskUsed"] == [["Cluster"], ["Cluster", "Instance"]]
 
 
 def test_each_fault_reaches_its_metric_with_its_words(member: Member) -> None:

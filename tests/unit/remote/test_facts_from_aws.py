@@ -3,15 +3,20 @@
 import json
 from collections.abc import Iterator
 from contextlib import nullcontext
+from datetime import UTC, datetime
+from types import ModuleType, SimpleNamespace
 from typing import Any, cast
+from unittest.mock import Mock
 
 import pytest
+from botocore.exceptions import ClientError, ConnectTimeoutError
 
 from tests.lab.sample_cycle import RECORD
+from zkboot.aws import operator_mode
 from zkboot.aws.cloudwatch_logs import LogGroup, StoredLogEvent
 from zkboot.errors import EXIT_USAGE, EXIT_WAITING, UnknownFact, UsageError
 from zkboot.model import GenerationState, RollingRestart
-from zkboot.remote import cluster_facts, cluster_warnings, member_selection, recovery_facts
+from zkboot.remote import cluster_facts, cluster_warnings, console, member_selection, recovery_facts
 from zkboot.remote.cluster_facts import (
     ClusterFacts,
     Ec2Description,
@@ -103,7 +108,7 @@ def test_a_launch_is_timed_by_its_own_activity() -> None:
 
 
 @pytest.mark.parametrize(
-    ("launched_ago", "console", "problem", "is_serious"),
+    ("launched_ago", "summary", "problem", "is_serious"),
     [
         (30, "", "i-1 is booting", False),
         (900, "", "i-1 is booting", False),
@@ -111,11 +116,59 @@ def test_a_launch_is_timed_by_its_own_activity() -> None:
     ],
 )
 def test_a_new_instance_without_metrics_is_judged_by_its_age_and_its_console(
-    launched_ago: float, console: str, problem: str, is_serious: bool
+    launched_ago: float, summary: str, problem: str, is_serious: bool
 ) -> None:
     launch = ScalingActivity("Launching i-1", "InProgress", "", NOW - launched_ago)
-    facts = facts_after(lifecycle="Pending:Wait", console_summary=console)._replace(activities=(launch,))
+    facts = facts_after(lifecycle="Pending:Wait", console_summary=summary)._replace(activities=(launch,))
     assert [(found.problem, found.serious) for found in find_instance_problems(facts)] == [(problem, is_serious)]
+
+
+def test_serious_problems_come_first_and_among_them_those_of_new_instances() -> None:
+    waits, blocked = ({"Quorum": 0, "Reason": "words", "Code": code} for code in ("", "blocked"))
+    members = (
+        instance("waits", metrics=waits),
+        instance("blocked", metrics=blocked),
+        instance("new and blocked", metrics=blocked, lifecycle="Pending:Wait"),
+    )
+    problems = find_instance_problems(ClusterFacts("orders", NOW, 3, members))
+    assert [problem.member for problem in problems] == list(reversed(members))
+
+
+def answer_for_ec2(monkeypatch: pytest.MonkeyPatch, module: ModuleType, **calls: object) -> None:
+    monkeypatch.setattr(module, "get_shared_clients", lambda _: SimpleNamespace(get_client=lambda _: SimpleNamespace(**calls)))
+
+
+def test_a_disrupted_zone_hides_no_instance_of_another_zone(monkeypatch: pytest.MonkeyPatch) -> None:
+    def paginate(**request: list[str]) -> SimpleNamespace:
+        if "i-b" in request.get("InstanceIds", ["i-b"]):
+            raise ConnectTimeoutError(endpoint_url="https://ec2")
+        return SimpleNamespace(
+            search=lambda _: [(name, "stopped", "ami-1", datetime.now(UTC)) for name in request["InstanceIds"]]
+        )
+
+    answer_for_ec2(monkeypatch, cluster_facts, get_paginator=lambda _: SimpleNamespace(paginate=paginate))
+    members, best_effort = [instance(f"i-{zone}", zone=zone) for zone in "abc"], cluster_facts.BestEffortCalls(strict=True)
+    described = cluster_facts.fetch_ec2_descriptions(Aws("bucket"), ["orders"], members, best_effort)
+    assert {name: found.state for name, found in described.items()} == {"i-a": "stopped", "i-c": "stopped"}
+    assert len(best_effort.failures) == 1
+
+
+@pytest.mark.parametrize(
+    ("answer", "ending"),
+    [
+        ("[ 9.1] cloud-init[7]: zkboot: first\r\n[ 9.2] cloud-init[7]: zkboot: the cause\r\nlogin:", "ends with: the cause"),
+        ("zkboot: the cause\n2026-11-22T10:31:02Z not serving; recovery every minute continues", "ends with: the cause"),
+        ("login:", "its console has no line of zkboot"),
+        (ClientError({"Error": {"Code": "UnauthorizedOperation"}}, ""), "(ec2:GetConsoleOutput is denied)"),
+        (ConnectTimeoutError(endpoint_url="https://ec2"), "cannot be read (ec2:GetConsoleOutput on i-1: Connect timeout"),
+    ],
+)
+def test_the_console_gives_a_cause_or_says_why_it_has_none(monkeypatch: pytest.MonkeyPatch, answer: object, ending: str) -> None:
+    answer_for_ec2(
+        monkeypatch, console, get_console_output=Mock(side_effect=[{"Output": answer} if isinstance(answer, str) else answer])
+    )
+    with operator_mode.enter_operator_mode():
+        assert ending in console.summarize_console(Aws("bucket"), "i-1")
 
 
 def test_the_reports_are_read_only_if_instances_should_run_and_no_leader_is_known() -> None:

@@ -125,6 +125,13 @@ def test_only_current_metrics_read_as_the_present(case: str) -> None:
     assert document["health"] == health
 
 
+@pytest.mark.parametrize(("claimed", "health"), [((1,), "down"), ((1, 2), "unknown")])
+def test_during_a_recovery_only_the_seed_and_its_joiners_may_serve_unseen(claimed: tuple[int, ...], health: str) -> None:
+    facts = gather({5: ALONE}, {}, {5: ALONE})
+    restoring = RECORD._replace(state=GenerationState.RESTORING, members={n: MEMBERS[n] for n in claimed})
+    assert format_status_text(facts._replace(record=restoring)).splitlines()[-1].startswith(f"{health}: ")
+
+
 def test_one_look_tells_who_is_dead_who_has_the_data_and_where_to_go_on() -> None:
     *_, dead, data, cause, outlook, step, last = format_status_text(lose_two_hosts(HEALING)).splitlines()
     assert dead.startswith("dead hosts") and dead.endswith(": i-1, i-2")
