@@ -73,7 +73,8 @@ def test_the_options_of_the_jvm_become_settings(settings: Settings, tmp_path: Pa
         "jvm_flags": [jaas, "-Djavax.net.ssl.keyStorePassword=..."],
         "extra": {"extendedTypesEnabled": "true", "fips-mode": "false"},
     }
-    assert "-javaagent" in str(found.change_notices)
+    for notice in ("-javaagent", "the heap is not 2048m", f"replace this machine need {tmp_path}/jaas too"):
+        assert notice in str(found.change_notices)
 
 
 def test_a_misspelled_property_of_the_old_server_is_named(settings: Settings) -> None:

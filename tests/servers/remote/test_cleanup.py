@@ -159,6 +159,14 @@ def test_a_bucket_that_cannot_be_listed_is_not_taken_for_empty(store: S3Store, c
     assert done.code == exit_code and words in done.out + done.err and OWN_BUCKET in done.out + done.err
 
 
+def test_an_unlisted_bucket_is_no_warning_if_another_has_the_record(store: S3Store, monkeypatch: pytest.MonkeyPatch) -> None:
+    find_buckets = leftovers.find_cluster_buckets
+    monkeypatch.setattr(leftovers, "find_cluster_buckets", lambda *arguments: (find_buckets(*arguments)[0], ["unlisted"]))
+    write_record(store, "deleted", "i-0123456789abcdef0")
+    done = clean_up("--dry-run")
+    assert done.code == 0 and "may not list" not in done.out + done.err
+
+
 def test_it_names_the_keys_that_stay_valid_and_they_can_be_revoked_later(store: S3Store) -> None:
     assert "NOT revoked" not in clean_up("--dry-run").out
     ca = authority.create_ca("CA of billing", CLUSTER, time.time()).certificate

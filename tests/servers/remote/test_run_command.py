@@ -108,6 +108,14 @@ def test_a_command_that_ssm_gives_up_is_named_with_the_reason(ssm: Ssm) -> None:
         ssm.run()
 
 
+def test_a_look_gives_up_on_a_dead_agent_long_before_a_change_would(ssm: Ssm) -> None:
+    polls: list[str] = []
+    ssm.state = lambda level: polls.append(level) or RUNS
+    with pytest.raises(UnknownFact, match=r"does not answer.*; it changes nothing, so you can run it again"):
+        ssm.run("look")
+    assert len(polls) <= run_command.READ_ONLY_TIMEOUT_SECONDS
+
+
 def test_a_request_is_not_repeated_for_ever(ssm: Ssm) -> None:
     ssm.sends, ssm.state = ["ThrottlingException"] * 50, lambda level: ended(0)
     with pytest.raises(UnknownFact, match="ThrottlingException"):

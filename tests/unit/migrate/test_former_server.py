@@ -79,3 +79,10 @@ def test_another_users_server_needs_root(monkeypatch: pytest.MonkeyPatch) -> Non
     monkeypatch.setattr(os, "geteuid", lambda: 1000)
     with pytest.raises(ZkbootError, match="run this with sudo"):
         former_server.find_former_server(Node())
+
+
+@pytest.mark.parametrize(("log_dir", "setting"), [("/logs", "/logs"), ("/data", None), ("logs", None)])
+def test_a_folder_of_its_own_for_the_logs_becomes_a_setting(log_dir: str, setting: str | None) -> None:
+    server = FormerServer(4711, 480, (), "/conf/zoo.cfg", {"dataDir": "/data", "dataLogDir": log_dir}, "", "")
+    derived = former_server.derive_path_and_port_settings(server)
+    assert (derived["node.conf_dir"], derived["node.data_dir"], derived.get("node.data_log_dir")) == ("/conf", "/data", setting)

@@ -131,11 +131,23 @@ def test_serious_problems_come_first_and_among_them_those_of_new_instances() -> 
         instance("new and blocked", metrics=blocked, lifecycle="Pending:Wait"),
     )
     problems = find_instance_problems(ClusterFacts("orders", NOW, 3, members))
-    assert [problem.member for problem in problems] == list(reversed(members))
+    assert [problem.problem for problem in problems] == [
+        "new and blocked cannot join: words",
+        "blocked does not serve: words",
+        "waits: words",
+    ]
 
 
-def answer_for_ec2(monkeypatch: pytest.MonkeyPatch, module: ModuleType, **calls: object) -> None:
+def answer_for_aws(monkeypatch: pytest.MonkeyPatch, module: ModuleType, **calls: object) -> None:
     monkeypatch.setattr(module, "get_shared_clients", lambda _: SimpleNamespace(get_client=lambda _: SimpleNamespace(**calls)))
+
+
+def test_a_refresh_that_has_not_begun_is_under_way(monkeypatch: pytest.MonkeyPatch) -> None:
+    answer_for_aws(
+        monkeypatch, cluster_facts, describe_instance_refreshes=lambda **_: {"InstanceRefreshes": [{"Status": "Pending"}]}
+    )
+    refreshes = tuple(cluster_facts._fetch_newest_refresh(Settings("orders", Aws("bucket")), "orders"))
+    assert ClusterFacts("orders", NOW, 3, (), refreshes=refreshes).is_refreshing
 
 
 def test_a_disrupted_zone_hides_no_instance_of_another_zone(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -146,7 +158,7 @@ def test_a_disrupted_zone_hides_no_instance_of_another_zone(monkeypatch: pytest.
             search=lambda _: [(name, "stopped", "ami-1", datetime.now(UTC)) for name in request["InstanceIds"]]
         )
 
-    answer_for_ec2(monkeypatch, cluster_facts, get_paginator=lambda _: SimpleNamespace(paginate=paginate))
+    answer_for_aws(monkeypatch, cluster_facts, get_paginator=lambda _: SimpleNamespace(paginate=paginate))
     members, best_effort = [instance(f"i-{zone}", zone=zone) for zone in "abc"], cluster_facts.BestEffortCalls(strict=True)
     described = cluster_facts.fetch_ec2_descriptions(Aws("bucket"), ["orders"], members, best_effort)
     assert {name: found.state for name, found in described.items()} == {"i-a": "stopped", "i-c": "stopped"}
@@ -164,7 +176,7 @@ def test_a_disrupted_zone_hides_no_instance_of_another_zone(monkeypatch: pytest.
     ],
 )
 def test_the_console_gives_a_cause_or_says_why_it_has_none(monkeypatch: pytest.MonkeyPatch, answer: object, ending: str) -> None:
-    answer_for_ec2(
+    answer_for_aws(
         monkeypatch, console, get_console_output=Mock(side_effect=[{"Output": answer} if isinstance(answer, str) else answer])
     )
     with operator_mode.enter_operator_mode():

@@ -168,6 +168,16 @@ OUTLOOKS = {
         "open the members' ports; see docs/troubleshooting.md#members-cannot-connect",
     ),
     "one closed port": (gather(close_ports("i-2"), {5: ALONE}, {5: ALONE}), "not known", "see docs/"),
+    "only an observer has room": (
+        gather({5: FULL}, {5: FULL}, {5: ALONE}, i3={"observer": True}),
+        "not while the disks are full",
+        "enlarge the full disks",
+    ),
+    "only the disks of an observer and of a new instance are full": (
+        gather({5: ALONE}, {5: FULL}, {5: FULL}, i2={"lifecycle": "Pending:Wait"}, i3={"observer": True}),
+        "not known",
+        "see docs/",
+    ),
     "full disks": (
         gather({5: FULL}, {5: FULL}, {5: FULL}),
         "not while the disks are full",
