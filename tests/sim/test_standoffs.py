@@ -67,6 +67,12 @@ def test_a_judge_finds_its_fault(fault: Fault) -> None:
         assert schedule.run(fault.seed, loss=fault.violation).shown(fault.violation)
 
 
+@pytest.mark.parametrize("seed", (4889, 5428, 5820, 11354, 12148))
+def test_no_judge_demands_what_no_fact_can_show(seed: int) -> None:
+    """A mute host has returned, a disk was emptied since its last report, or only the copy bucket has the last writes."""
+    assert not schedule.run(seed).found
+
+
 @pytest.mark.parametrize("seed", sorted({fault.seed for fault in FAULTS.values()}))
 def test_the_same_schedule_ends_well_without_the_fault(seed: int) -> None:
     assert not schedule.run(seed).found

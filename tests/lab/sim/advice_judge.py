@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 from tests.lab.sim.aws import S3
 from tests.lab.sim.node import Node
-from tests.lab.sim.printed_steps import Step, find_faults_of_wording, list_steps_of_dead_hosts_page, parse_steps
+from tests.lab.sim.printed_steps import Step, find_faults_of_wording, parse_steps
 from tests.lab.sim.simulation import Simulation
 from zkboot.loop.cycle import CycleResult, format_decision_multiline
 from zkboot.model import BackupSummary, GenerationState, Observation, Unknown
@@ -55,7 +55,7 @@ class AdviceJudge:
 
     def judge_status(self, text: str, facts_from: float) -> None:
         """Check the output of `status --cluster`. It repeats steps from old metrics, so it must give up no disk."""
-        if self._ends_serving_quorum(parse_steps(text) + list_steps_of_dead_hosts_page(text), facts_from):
+        if self._ends_serving_quorum(parse_steps(text), facts_from):
             self._sim.ledger.broken(f"{ENDS_A_SERVING_QUORUM}; `status` says:\n{text}")
         for line in text.splitlines():
             if any(step.verb == "terminate" and step.can_lose_writes for step in parse_steps(line)):

@@ -410,7 +410,7 @@ class Simulation(Scheduler):
 
         No living disk may hold data that could be served. Data from before the last created generation does not count, because
         its loss was decided then. If a node has promised writes on its disk or in an archive, its sentence must tell the operator
-        how to go back to them.
+        how to go back to them. A disk with data does not count either if the halt rightly offers newer data in the copy bucket.
         """
         if any(self._halts_with_the_last_copy(node) for node in self.living()):
             return True
@@ -425,12 +425,20 @@ class Simulation(Scheduler):
             if node.machine.host_failed and not is_needed:
                 continue  # a dead host says nothing, and this one has no data, or has reported an empty disk
             living += 1
-            if node.last is None or node.last.decision.name != "operator_chooses" or held:
+            if node.last is None or node.last.decision.name != "operator_chooses":
+                return False
+            if held and not self._offers_writes_of_the_copy(node):
                 return False
             ways = ("`zkboot reseed` on", "`zkboot backup` on")
             if node.files.writes() & self.ledger.promised and not any(way in node.said for way in ways):
                 return False
         return bool(living)
+
+    def _offers_writes_of_the_copy(self, node: Node) -> bool:
+        """Whether the halt offers the copy bucket, and every living disk lacks an acknowledged write."""
+        on_disks = set[int]().union(*(other.files.writes() for other in self.living()))
+        is_offered = self.backups.copy is not None and "the copy has the newest data" in node.said
+        return is_offered and bool(self.ledger.acknowledged.keys() - on_disks)
 
     def _halts_with_the_last_copy(self, node: Node) -> bool:
         """Whether only the memory of the node's stuck server has all data, and the halt message names a command to type."""

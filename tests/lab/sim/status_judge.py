@@ -71,6 +71,7 @@ class StatusJudge:
         self._senders: defaultdict[tuple[str, int], Sender] = defaultdict(Sender)  # by instance and boot
         self._log_group: list[tuple[float, SentMetrics]] = []  # with the time of arrival
         self._true_at: dict[Statement, float] = {}
+        self._newest_generation: dict[str, int] = {}  # of which each instance has ever had data
         self._terminating_since: dict[str, float] = {}
         sim.cycle_ended = self._on_cycle_end
         sim.cycle_interrupted = self._note_what_is_true  # what the cycle has seen may be over before the cycle ends
@@ -96,6 +97,7 @@ class StatusJudge:
             sender.run_ends_at = None if now >= sender.run_ends_at else sender.run_ends_at
         if self._has_present_data(node):
             self._true_at["has data", node.id] = now
+            self._newest_generation[node.id] = max(self._list_generations_with_data(node))
         if is_due:
             self._note_what_is_true()
             sender.due_at = now + INTERVAL_SECONDS
@@ -199,11 +201,19 @@ class StatusJudge:
 
     def _has_present_data(self, node: Node) -> bool:
         """Whether the node's disk or its quarantine has data of the last created generation, or of a later one."""
-        files, record = node.files, self._sim.ledger.record
+        return any(generation >= self._last_created for generation in self._list_generations_with_data(node))
+
+    @property
+    def _last_created(self) -> int:
+        record = self._sim.ledger.record
+        return max(record.created, default=0) if record else 0
+
+    @staticmethod
+    def _list_generations_with_data(node: Node) -> list[int]:
+        files = node.files
         identities = [archive.about.identity for archive in files.archives]
         identities += [files.generation.identity] if files.generation and files.log is not None else []
-        last_created = max(record.created, default=0) if record else 0
-        return any(identity and identity.generation >= last_created for identity in identities)
+        return [identity.generation for identity in identities if identity]
 
     def _is_mute(self, node: Node) -> bool:
         """Whether nothing of this node's zkboot can arrive in time. If it is unhealthy too, it looks just like a dead host."""
@@ -267,8 +277,12 @@ class StatusJudge:
                 yield f"{instance_id} {server}, although a member has reported since that the quorum is lost"
 
     def _judge_data_line(self, text: str) -> Iterator[str]:
-        for ids in re.findall(r"^ha[sd] the data[^:]*: (i-[^;\n]*)", text, re.MULTILINE):
-            yield from (f"{i} has the data" for i in ids.split(", ") if not self._was_true("has data", i))
+        """`had the data` speaks of a report of any age, so that data may be gone. But its generation must be the present one."""
+        for verb, ids in re.findall(r"^(has|had) the data[^:]*: (i-[^;\n]*)", text, re.MULTILINE):
+            for i in ids.split(", "):
+                had_it_once = verb == "had" and self._newest_generation.get(i, -1) >= self._last_created
+                if not had_it_once and not self._was_true("has data", i):
+                    yield f"{i} has the data"
 
     def _judge_dead_hosts_line(self, text: str) -> Iterator[str]:
         """An operator stops or terminates the instances of this line, so none of them may be heard of."""
