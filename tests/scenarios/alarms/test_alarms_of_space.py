@@ -15,7 +15,6 @@ from tests.lab import ensemble
 from tests.lab.alarm_watcher import power_off_and_limit_volume
 from tests.lab.group import Group
 from tests.lab.machines import VOLUME_MARKER
-from tests.lab.on_call import type_block
 from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS
 from tests.scenarios.alarms.story import AlarmStory
 
@@ -159,4 +158,5 @@ def test_the_heap_is_full(story: AlarmStory) -> None:
             reader.follow("full-heap.md")
             reader.look("zkboot top", promised=("/jobs",))
             client.close()
-            type_block("full-heap.md", "zkboot heap")
+            reader.type("zkboot heap max")
+            reader.type("zkboot status --wait")
