@@ -67,9 +67,9 @@ def test_a_judge_finds_its_fault(fault: Fault) -> None:
         assert schedule.run(fault.seed, loss=fault.violation).shown(fault.violation)
 
 
-@pytest.mark.parametrize("seed", (4889, 5428, 5820, 11354, 12148))
+@pytest.mark.parametrize("seed", (4889, 5428, 5820, 11354, 12148, 16126, 16849))
 def test_no_judge_demands_what_no_fact_can_show(seed: int) -> None:
-    """A mute host has returned, a disk was emptied since its last report, or only the copy bucket has the last writes."""
+    """Each of these schedules needs one of the exceptions that tests/lab/sim/README.md lists."""
     assert not schedule.run(seed).found
 
 

@@ -41,6 +41,7 @@ if TYPE_CHECKING:
 INTERVAL_SECONDS = 60.0
 SHIPPING_SECONDS = 5.0
 MAX_LAG_SECONDS = 100.0
+LATE_SECONDS = 30.0  # metrics are overdue if a slow cycle holds them up for so long
 
 Statement = tuple[str, ...]  # such as ("serves", "i-01") or ("no leader",)
 
@@ -217,7 +218,9 @@ class StatusJudge:
 
     def _is_mute(self, node: Node) -> bool:
         """Whether nothing of this node's zkboot can arrive in time. If it is unhealthy too, it looks just like a dead host."""
-        return not node.reaches(LOGS, S3) or node.skew < 0 or (self._sim.now - node.last_at) * self._stretch > INTERVAL_SECONDS
+        is_held_up = (self._sim.now - node.last_at) * self._stretch > INTERVAL_SECONDS
+        has_missed_its_turn = 0 < self._senders[node.id, node.boots].due_at < self._now - LATE_SECONDS
+        return not node.reaches(LOGS, S3) or node.skew < 0 or is_held_up or has_missed_its_turn
 
     def _find_horizon(self) -> float:
         """Return the earliest moment that the output may describe."""

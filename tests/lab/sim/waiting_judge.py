@@ -14,6 +14,7 @@ from tests.lab.sim.node import Node
 from tests.lab.sim.printed_steps import promises_healing
 from tests.lab.sim.simulation import Simulation
 from zkboot.loop import pause
+from zkboot.model import GenerationState
 
 PROMISES_IN_VAIN = "waiting: the ensemble does not heal, although a text has said to wait, or that it heals by itself"
 HIDES_THE_STANDSTILL = "waiting: nothing heals without a person, and `status` does not say so"
@@ -77,6 +78,14 @@ class WaitingJudge:
         record = self._sim.ledger.record
         return record is not None and record.intent is not None
 
+    def _has_unfinished_command(self) -> bool:
+        """Whether an operator's command has begun a generation that is not created yet."""
+        ledger = self._sim.ledger
+        if ledger.record is None or ledger.record.state is GenerationState.CREATED:
+            return False
+        earlier = [record for record in ledger.records if record.generation < ledger.record.generation]
+        return bool(earlier) and earlier[-1].intent is not None
+
     # --- what is said
 
     def _note_promise(self, text: str, facts_from: float) -> None:
@@ -117,7 +126,8 @@ class WaitingJudge:
         """Terminate the dead hosts if the nodes keep one with default settings, and return whether a recovery follows."""
         sim = self._sim
         dead = [node.machine for node in sim.living() if node.machine.host_failed and node.machine.state == "running"]
-        if sim.settings.ensemble.require_lossless or self._is_paused() or self._has_waiting_command():
+        has_command = self._has_waiting_command() or self._has_unfinished_command()
+        if sim.settings.ensemble.require_lossless or self._is_paused() or has_command:
             return False
         keepers = [node for node in sim.living() if node.up and node.last and node.last.decision.hosts_to_keep]
         if not any(node.reaches(S3) for node in keepers) or not any(m.lifecycle == "Terminating:Wait" for m in dead):
