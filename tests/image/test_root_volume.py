@@ -13,7 +13,11 @@ from typing import NamedTuple
 import pytest
 
 from tests.image.blank_disk import attach_blank_disk
+from tests.image.conftest import mounted
 from tests.lab.full import loop
+from tests.lab.full.base import BASES, DEFAULT_BASE
+from tests.lab.full.ec2 import Image
+from tests.lab.full.image import ensure_image
 from tests.lab.programs import run_program
 from tests.lab.vm.disk import PARTITION_TABLE as DEBIAN
 
@@ -69,6 +73,16 @@ class Disk(NamedTuple):
         done = run_program("unshare", "--mount", "bash", "-ec", INSTANCE, "instance", *arguments)
         assert done.returncode == 0, done.stdout
         return [line.strip() for line in done.stdout.splitlines()]
+
+
+@pytest.fixture(
+    scope="module",
+    params=[pytest.param(name, marks=() if base is DEFAULT_BASE else pytest.mark.long) for name, base in BASES.items()],
+)
+def image(golden: Image, request: pytest.FixtureRequest) -> Iterator[Path]:
+    """The root folder of the image on each base that the lab can build, because each has its own growpart and systemd."""
+    with mounted(ensure_image(print, chosen=BASES[request.param]).layers) as root:
+        yield root
 
 
 @pytest.fixture
