@@ -14,7 +14,7 @@ from tests.lab.full.ec2 import Image
 from tests.lab.full.machine import FullMachine
 from tests.lab.full.region import FullRegion
 from tests.lab.machines import CHECKOUT
-from tests.lab.manual import code_blocks
+from tests.lab.manual import code_blocks, read_section
 from tests.lab.region import REGION
 
 INSTANCE, IMAGE, ZXID = "i-0123456789abcdef0", "ami-0123456789abcdef0", "0x100000a31"  # stand for what the reader has just seen
@@ -22,7 +22,7 @@ NAME = "zk.orders.internal"
 ANSWERS = {"Enter a value: ": "yes", "to go on: ": "tutorial"}
 READING = ("zkboot status", "zkboot logs", "zkboot history")
 FAULT = re.compile(r"(?im)^.*(?:warn|error|exception|fail(?:ed|ure)|cannot|degraded|unexpected).*$")
-README = (CHECKOUT / "README.md").read_text(encoding="utf-8")
+README = CHECKOUT / "README.md"
 
 
 @pytest.fixture
@@ -146,8 +146,8 @@ def test_the_tutorial(terminal: Terminal) -> None:
 @pytest.mark.long
 def test_the_readme(terminal: Terminal) -> None:
     region = terminal.region
-    top, build, start, scale, read = re.split(r"\n### \d\. ", README.partition("\n## That is all")[0])
-    (module_call,) = code_blocks(top, "hcl")
+    _, build, start, scale, read = re.split(r"\n### \d\. ", read_section(README, "deploy-to-production"))
+    module_call = code_blocks(README.read_text(encoding="utf-8"), "hcl")[0]
     start, _, write = start.partition("Try it with ZooKeeper's own client")
     start = f"```hcl\n# {re.findall(r'`(.+/main.tf)`', start)[0]}\n{module_call}```\n{start}"
     own = dict(zip(re.findall(r"subnet-\w+", start), region._subnets(REGION), strict=True))
