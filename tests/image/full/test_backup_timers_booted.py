@@ -54,6 +54,9 @@ def told(zk: Group, unit: str) -> str:
 
 
 def forget(zk: Group) -> None:
+    """Delete all backups. A look that is under way, such as that of the first boot, ends first: it has read its settings."""
+    for machine in machines(zk):
+        machine.run("systemctl", "start", f"{BACKUP}.service")
     for key in zk.region.objects(backup_key_prefix(zk)):
         zk.region.client("s3").delete_object(Bucket=BUCKET, Key=key)
 
@@ -98,16 +101,17 @@ def test_a_backup_is_made_read_back_and_drilled(zk: Group, soon: None) -> None:
 
 @pytest.mark.long
 def test_a_cold_one_stops_and_starts_one_server(zk: Group, soon: None) -> None:
-    forget(zk)
     before = {machine: machine.server_pid for machine in machines(zk)}
+    zk.wait_until(lambda: list_backup_names(zk, ".verified.json"), "the first boot has made its hot backup", LONG)
     for machine in machines(zk):
-        machine.run("sh", "-c", f"cp --preserve {SETTINGS} /run/settings && printf '\n[backup]\nmode = \"cold\"\n' >>{SETTINGS}")
+        machine.run("sh", "-c", f"cp --preserve {SETTINGS} {SETTINGS}.hot && printf '\n[backup]\nmode = \"cold\"\n' >>{SETTINGS}")
+    forget(zk)
     with assert_no_write_lost(zk):
         look(zk, BACKUP)
         zk.wait_until(lambda: list_backup_names(zk, ".verified.json"), "a backup is made, and read back", LONG)
         zk.wait_serving(3, LONG)
     for machine in machines(zk):
-        machine.run("mv", "/run/settings", SETTINGS)
+        machine.run("mv", f"{SETTINGS}.hot", SETTINGS)
     expect_well(zk)
     (name,) = list_backup_names(zk)
     manifest = json.loads(
