@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.image.full.units import unit_property
+from tests.image.full.units import list_systemd_jobs, unit_property
 from tests.lab.backups import MANIFEST_SUFFIX, backup_key_prefix, list_backup_names
 from tests.lab.full.machine import FullMachine
 from tests.lab.group import Group
@@ -24,10 +24,13 @@ def machines(zk: Group) -> list[FullMachine]:
 
 @pytest.fixture
 def soon(zk: Group) -> Iterator[None]:
-    """Let the timers look after a second and then every few seconds, instead of every 15 minutes.
+    """Stop the timers, and delete all backups. `look` starts a timer again, which then fires every few seconds.
 
-    At the end, restore their times.
+    At the end, restore the timers' times.
     """
+    stop_timers(zk)  # a backup or a drill that is under way, such as the first boot's, would write after the deletion
+    for key in zk.region.objects(backup_key_prefix(zk)):
+        zk.region.client("s3").delete_object(Bucket=BUCKET, Key=key)
     folders = [f"/run/systemd/system/{unit}.timer.d" for unit in (BACKUP, DRILL)]
     for machine in machines(zk):
         for folder in folders:
@@ -53,27 +56,23 @@ def told(zk: Group, unit: str) -> str:
     )
 
 
-def forget(zk: Group) -> None:
-    """Delete all backups. A look that is under way, such as that of the first boot, ends first: it has read its settings."""
+def stop_timers(zk: Group) -> None:
+    """Stop both timers on all machines, and wait until the looks that they have started have ended."""
     for machine in machines(zk):
-        machine.run("systemctl", "start", f"{BACKUP}.service")
-    for key in zk.region.objects(backup_key_prefix(zk)):
-        zk.region.client("s3").delete_object(Bucket=BUCKET, Key=key)
+        machine.run("systemctl", "stop", f"{BACKUP}.timer", f"{DRILL}.timer")
+    zk.wait_until(
+        lambda: not any(unit in list_systemd_jobs(machine) for machine in machines(zk) for unit in (BACKUP, DRILL)),
+        "no backup and no drill is under way",
+        LONG,
+    )
 
 
-def expect_well(zk: Group) -> None:
-    """Check that each look has ended, and that systemd does not count "not my turn" as a failure."""
-    for machine in machines(zk):
-        for unit in (BACKUP, DRILL):
-            zk.wait_until(
-                lambda unit=unit, machine=machine: (
-                    unit_property(machine, f"{unit}.service", "ActiveState") == "ActiveState=inactive"
-                ),
-                "the look ends",
-                LONG,
-            )
-            assert unit_property(machine, f"{unit}.service", "Result") == "Result=success"
-            assert unit_property(machine, f"{unit}.timer", "ActiveState") == "ActiveState=active"
+def expect_well(zk: Group, *units: str) -> None:
+    """Check that these timers still run, that their looks end, and that systemd does not count "not my turn" as a failure."""
+    places = [(machine, unit) for machine in machines(zk) for unit in units]
+    assert {unit_property(machine, f"{unit}.timer", "ActiveState") for machine, unit in places} == {"ActiveState=active"}
+    stop_timers(zk)
+    assert {unit_property(machine, f"{unit}.service", "Result") for machine, unit in places} == {"Result=success"}
     assert not zk.region.gateway.refused
 
 
@@ -82,13 +81,12 @@ def test_the_first_boot_makes_the_first_backup(zk: Group) -> None:
 
 
 def test_a_backup_is_made_read_back_and_drilled(zk: Group, soon: None) -> None:
-    forget(zk)
     with assert_no_write_lost(zk):
         look(zk, BACKUP)
         zk.wait_until(lambda: list_backup_names(zk, ".verified.json"), "a backup is made, and read back", LONG)
         look(zk, DRILL)
         zk.wait_until(lambda: list_backup_names(zk, ".drilled.json"), "a server is started from it", LONG)
-    expect_well(zk)
+    expect_well(zk, BACKUP, DRILL)
     (name,) = list_backup_names(zk)
     assert list_backup_names(zk, ".verified.json") == list_backup_names(zk, ".drilled.json") == {name}
     assert f"verified {name} to its last record" in told(zk, BACKUP)
@@ -102,17 +100,15 @@ def test_a_backup_is_made_read_back_and_drilled(zk: Group, soon: None) -> None:
 @pytest.mark.long
 def test_a_cold_one_stops_and_starts_one_server(zk: Group, soon: None) -> None:
     before = {machine: machine.server_pid for machine in machines(zk)}
-    zk.wait_until(lambda: list_backup_names(zk, ".verified.json"), "the first boot has made its hot backup", LONG)
     for machine in machines(zk):
         machine.run("sh", "-c", f"cp --preserve {SETTINGS} {SETTINGS}.hot && printf '\n[backup]\nmode = \"cold\"\n' >>{SETTINGS}")
-    forget(zk)
     with assert_no_write_lost(zk):
         look(zk, BACKUP)
         zk.wait_until(lambda: list_backup_names(zk, ".verified.json"), "a backup is made, and read back", LONG)
         zk.wait_serving(3, LONG)
     for machine in machines(zk):
         machine.run("mv", f"{SETTINGS}.hot", SETTINGS)
-    expect_well(zk)
+    expect_well(zk, BACKUP)
     (name,) = list_backup_names(zk)
     manifest = json.loads(
         zk.region.client("s3").get_object(Bucket=BUCKET, Key=f"{backup_key_prefix(zk)}{name}{MANIFEST_SUFFIX}")["Body"].read()
