@@ -34,8 +34,14 @@ def server_id_of(machine: Machine, zk: Group) -> int:
 
 
 def assert_creation_logs(zk: Group) -> None:
-    """Check the logs of the three machines with which a cluster began."""
+    """Check the logs of the three machines with which a cluster began.
+
+    The joiners come first. If the seed has waited long, only their logs say why.
+    """
     [seed] = [machine for machine in zk.living if machine.said("this node is the seed")]
+    for machine in zk.living:
+        if machine is not seed:
+            assert_boot_log(machine, *joiner_lines(seed.instance_id, server_id_of(machine, zk)))
     everyone = ", ".join(sorted(machine.instance_id for machine in zk.living))
     me = re.escape(f"({seed.instance_id}, {seed.address})")
     assert_boot_log(
@@ -59,9 +65,6 @@ def assert_creation_logs(zk: Group) -> None:
         required_line(LAUNCH_HOOK_COMPLETED.format(1)),
         required_line(rf"serving as leader, server 1; the voters are 1, 2, 3; {RECOVERY_INTERVAL}{NEXT_BACKUP}"),
     )
-    for machine in zk.living:
-        if machine is not seed:
-            assert_boot_log(machine, *joiner_lines(seed.instance_id, server_id_of(machine, zk)))
 
 
 def joiner_lines(seed: str, me: int) -> tuple[ExpectedLine, ...]:

@@ -10,6 +10,7 @@ from tests.lab.full.apply import ExampleStack
 from tests.lab.full.ec2 import Image
 from tests.lab.full.region import FullRegion
 from tests.lab.group import Group
+from tests.lab.settings import LONG_TIMEOUTS, deep_merge
 
 FRESH = 240.0  # seconds
 
@@ -22,9 +23,8 @@ def full_region(golden: Image) -> Iterator[FullRegion]:
 
 @pytest.fixture(scope="package")
 def ensemble(full_region: FullRegion) -> Group:
-    # test_boot_log_booted.py reads each line of their boots, so no server may be set up again because the machine is busy.
-    settings = {"zookeeper": {"metrics_port": 700}, "timing": {"start_limit": 60}}
-    group = full_region.group(3, settings=settings)
+    # test_boot_log_booted.py reads each line of their boots, so a busy machine must not drop a follower or restart a server.
+    group = full_region.group(3, settings=deep_merge(LONG_TIMEOUTS, {"zookeeper": {"metrics_port": 700}}))
     group.wait_serving(3, FRESH)
     group.wait_until(lambda: all(machine.said("finished at") for machine in group.living), "cloud-init has ended", FRESH)
     return group
