@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET
-from tests.lab.manual import code_blocks
+from tests.lab.manual import code_blocks, read_section
 from tests.lab.programs import require_program, run_program
 from tests.lab.terraform import CHECKOUT, MODULE_DIR, Stack, hcl_blocks, hcl_resources
 from tests.terraform.account import REGION, open_account
@@ -45,8 +45,7 @@ def test_the_role_on_call_gets_each_part_of_the_rescuers_policy() -> None:
 
 
 def read_launch_command() -> list[str]:
-    section = (CHECKOUT / "docs/region-lost.md").read_text().partition("### If us-east-1 is down")[2]
-    return code_blocks(section, "sh")[0].split()
+    return code_blocks(read_section(CHECKOUT / "docs/region-lost.md", "if-us-east-1-is-down"), "sh")[0].split()
 
 
 def test_the_launch_without_iam_calls_only_auto_scaling_in_the_recovery_region() -> None:

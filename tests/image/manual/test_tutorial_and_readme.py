@@ -147,7 +147,7 @@ def test_the_tutorial(terminal: Terminal) -> None:
 def test_the_readme(terminal: Terminal) -> None:
     region = terminal.region
     _, build, start, scale, read = re.split(r"\n### \d\. ", read_section(README, "deploy-to-production"))
-    module_call = code_blocks(README.read_text(encoding="utf-8"), "hcl")[0]
+    (module_call,) = code_blocks(README.read_text(encoding="utf-8").split("\n## ")[0], "hcl")
     start, _, write = start.partition("Try it with ZooKeeper's own client")
     start = f"```hcl\n# {re.findall(r'`(.+/main.tf)`', start)[0]}\n{module_call}```\n{start}"
     own = dict(zip(re.findall(r"subnet-\w+", start), region._subnets(REGION), strict=True))

@@ -13,7 +13,7 @@ import pytest
 from tests.lab import laptop, vault
 from tests.lab.group import BUCKET, Group
 from tests.lab.machines import CHECKOUT
-from tests.lab.manual import code_blocks
+from tests.lab.manual import code_blocks, read_section
 from tests.lab.region import REGION
 from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, read_cluster_record
 from tests.lab.stage import Stage
@@ -46,7 +46,7 @@ def type_at_terminal(line: str, answers: str = "zk\n", code: int = 0) -> str:
 
 
 def read_commands(page: str, heading: str) -> list[str]:
-    block = code_blocks((CHECKOUT / "docs" / page).read_text(encoding="utf-8").partition(f"\n## {heading}\n")[2], "sh")[0]
+    block = code_blocks(read_section(CHECKOUT / "docs" / page, heading), "sh")[0]
     return re.sub("|".join(LAB_WORDS), lambda match: LAB_WORDS[match[0]], block).splitlines()
 
 
@@ -85,7 +85,7 @@ def test_a_rehearsal_the_real_day_and_the_move_back(region: laptop.StackRegion) 
 
         # Production is silent during the rehearsal, and so cannot take its name back either.
         old.living[0].power_cut()
-        told = type_three_commands(region, "rehearsals-and-moves.md", "Rehearse", lambda: new.scale(1))
+        told = type_three_commands(region, "rehearsals-and-moves.md", "rehearse", lambda: new.scale(1))
         new_id = read_cluster_record(new)["cluster_id"]
         assert "--clients-stay-here" not in told and marked() == [new_id] and name_leads_to(old)
         (printed,) = re.findall("`(.*?)`", new.living[0].said("halted: "))
@@ -100,7 +100,7 @@ def test_a_rehearsal_the_real_day_and_the_move_back(region: laptop.StackRegion) 
 
         # The rehearsal has left its record, its parameters and its backups behind.
         old.living[0].power_cut()
-        told = type_three_commands(region, "region-lost.md", "Recover", lambda: new.scale(1))
+        told = type_three_commands(region, "region-lost.md", "recover", lambda: new.scale(1))
         assert seen(new) == {"both": 5, "new": 0, "old": 2} and "WARNING" not in told
         assert marked() == [old_id] and name_leads_to(new)
 
@@ -116,6 +116,6 @@ def test_a_rehearsal_the_real_day_and_the_move_back(region: laptop.StackRegion) 
         scale_to_zero(new)
 
     with region.signed_in("rescuer", REGION, BUCKET):
-        told = type_at_terminal(read_commands("rehearsals-and-moves.md", "Move back")[0])
+        told = type_at_terminal(read_commands("rehearsals-and-moves.md", "move-back")[0])
     assert "it has every write of that cluster" in told and seen(old) == {"both": 5, "new": 4, "old": 2}
     assert marked() == [new_id] and name_leads_to(old)

@@ -10,13 +10,13 @@ import pytest
 
 from tests.lab import laptop
 from tests.lab.machines import CHECKOUT
-from tests.lab.manual import code_lines
+from tests.lab.manual import code_lines, read_section
 from tests.lab.programs import run_program
 from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, assert_generation_created, assert_no_write_lost, replace_all_machines
 from tests.lab.settings import LONG_TIMEOUTS, deep_merge
 
 FORMER_RELEASE = "cc744a75"  # 0.13.0
-STEPS = (CHECKOUT / "docs/operations.md").read_text().partition("\n## Go back to the former release\n")[2].partition("\n## ")[0]
+STEPS = read_section(CHECKOUT / "docs/operations.md", "go-back-to-the-former-release")
 SETTINGS = deep_merge(LONG_TIMEOUTS, {"aws": {"log_group": laptop.LOG_GROUP}})
 
 

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.lab.alarm_names import read_alarm_names
+from tests.lab.manual import read_section
 
 ALERTS = Path(__file__).parents[3] / "docs/alerts.yml"
 
@@ -58,6 +59,6 @@ def test_each_mail_is_true_without_metrics_too_and_has_a_first_step():
 
 
 def test_the_manual_names_the_alarms_that_fire_without_metrics():
-    section = (ALERTS.parent / "alarms.md").read_text(encoding="utf-8").partition("## Several alarms at once")[2]
+    section = read_section(ALERTS.parent / "alarms.md", "several-alarms-at-once")
     named = set(re.findall(r"`([a-z-]+)`", section.partition("Run `zkboot")[0]))
     assert named == {name for name, (_, fires_without_data) in read_mails().items() if fires_without_data}

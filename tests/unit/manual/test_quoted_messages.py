@@ -6,6 +6,7 @@ from functools import cache
 from pathlib import Path
 
 from tests.lab.alarm_names import read_alarm_names
+from tests.lab.manual import read_section
 
 CHECKOUT = Path(__file__).parents[3]
 
@@ -23,14 +24,8 @@ def said() -> str:
     return "\n".join(texts)
 
 
-def section(heading: str) -> str:
-    return (
-        (CHECKOUT / "docs/troubleshooting.md").read_text(encoding="utf-8").partition(f"\n## {heading}")[2].partition("\n## ")[0]
-    )
-
-
 def test_each_quoted_sentence_is_said() -> None:
-    table = section("Log messages that last")
+    table = read_section(CHECKOUT / "docs/troubleshooting.md", "log-messages-that-last")
     quotes = [quote for row in re.findall(r"^\| (`.*?) \|", table, re.MULTILINE) for quote in re.findall("`(.+?)`", row)]
     assert quotes
     parts = [part.strip() for quote in quotes for part in quote.split("…") if part.strip()]
