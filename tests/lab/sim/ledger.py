@@ -56,6 +56,10 @@ class Ledger:
     def record(self) -> ClusterRecord | None:
         return self.records[-1] if self.records else None
 
+    @property
+    def last_created_generation(self) -> int:
+        return max(self.record.created, default=0) if self.record else 0
+
     # --- clients
 
     def write(self) -> None:

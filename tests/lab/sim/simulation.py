@@ -414,13 +414,12 @@ class Simulation(Scheduler):
         """
         if any(self._halts_with_the_last_copy(node) for node in self.living()):
             return True
-        living, record = 0, self.ledger.record
-        last = max(record.created, default=0) if record else 0
+        living = 0
         for node in self.nodes.values():
             if node.gone or node.machine.lifecycle.startswith("Terminating"):
                 continue
             built = node.files.generation
-            held = node.files.loadable and (built is None or built.identity.generation >= last)
+            held = node.files.loadable and (built is None or built.identity.generation >= self.ledger.last_created_generation)
             is_needed = (held or node.files.writes() & self.ledger.promised) and not node.files.promised_empty
             if node.machine.host_failed and not is_needed:
                 continue  # a dead host says nothing, and this one has no data, or has reported an empty disk

@@ -202,12 +202,9 @@ class StatusJudge:
 
     def _has_present_data(self, node: Node) -> bool:
         """Whether the node's disk or its quarantine has data of the last created generation, or of a later one."""
-        return any(generation >= self._last_created for generation in self._list_generations_with_data(node))
-
-    @property
-    def _last_created(self) -> int:
-        record = self._sim.ledger.record
-        return max(record.created, default=0) if record else 0
+        return any(
+            generation >= self._sim.ledger.last_created_generation for generation in self._list_generations_with_data(node)
+        )
 
     @staticmethod
     def _list_generations_with_data(node: Node) -> list[int]:
@@ -283,7 +280,7 @@ class StatusJudge:
         """`had the data` speaks of a report of any age, so that data may be gone. But its generation must be the present one."""
         for verb, ids in re.findall(r"^(has|had) the data[^:]*: (i-[^;\n]*)", text, re.MULTILINE):
             for i in ids.split(", "):
-                had_it_once = verb == "had" and self._newest_generation.get(i, -1) >= self._last_created
+                had_it_once = verb == "had" and self._newest_generation.get(i, -1) >= self._sim.ledger.last_created_generation
                 if not had_it_once and not self._was_true("has data", i):
                     yield f"{i} has the data"
 

@@ -125,11 +125,7 @@ def test_a_follower_loads_a_wrong_tree(story: AlarmStory) -> None:
         client.create("/precious", b"the truth")
         client.create("/later")
     ensure_current_backup(zk, zk.leader())  # otherwise the follower could send its wrong log to the stream
-    server = follower.server_pid
-    with between_cycles(follower):
-        kill_server(zk, follower)
-        gray.falsify_log_entry(follower.root / "vol/data", b"the truth")
-    wait_serving_after_restart(zk, follower, server)
+    gray.restart_with_wrong_tree(zk, follower, b"the truth")
     with story.alarm("impaired") as reader:
         reader.run_the_mails_command(f"WARNING: … {follower.instance_id}")
         reader.follow("diverged-data.md")

@@ -15,7 +15,7 @@ from kazoo.security import OPEN_ACL_UNSAFE
 
 from tests.lab import ensemble
 from tests.lab.alarm_watcher import AlarmWatcher
-from tests.lab.gray import FSYNC_THREAD, falsify_log_entry, stall_thread
+from tests.lab.gray import FSYNC_THREAD, falsify_log_entry, restart_with_wrong_tree, stall_thread
 from tests.lab.group import Group
 from tests.lab.machines import Machine
 from tests.lab.region import Region
@@ -25,7 +25,6 @@ from tests.lab.scenario_helpers import (
     between_cycles,
     claimed_server_id,
     read_cluster_record,
-    wait_serving_after_restart,
 )
 from tests.lab.stream import read_log_entries
 from tests.lab.survivors import create_reported_ensemble, quarantined_zxids
@@ -37,16 +36,6 @@ SECOND_GREETING = struct.pack(">iqiqi16s?", 0, 1 << 32, 30_000, 1, 16, b"", Fals
 
 def framed(*requests: bytes) -> bytes:
     return b"".join(len(request).to_bytes(4) + request for request in requests)
-
-
-def make_wrong(zk: Group, machine: Machine) -> None:
-    """The server starts again, and one write in its log has other data."""
-    server = machine.server_pid
-    with between_cycles(machine):
-        machine.kill_server()
-        zk.wait_until(lambda: not machine.server_pid, "its server has ended")
-        falsify_log_entry(machine.root / "vol/data", b"the truth")
-    wait_serving_after_restart(zk, machine, server)
 
 
 def precious(zk: Group) -> list[bytes]:
@@ -104,7 +93,7 @@ def test_a_survivor_with_a_mismatch_serves_and_warns_until_it_is_restarted(regio
     survivor, *gone = *zk.followers(), zk.leader()
     with ensemble.client(survivor.address) as client:
         client.create("/precious", b"the truth")
-    make_wrong(zk, survivor)
+    restart_with_wrong_tree(zk, survivor, b"the truth")
     for machine in gone:
         region.terminate(machine)
     zk.wait_until(
@@ -178,7 +167,7 @@ def test_the_member_that_differs_is_the_last_right_one(watched: AlarmWatcher) ->
     ensure_current_backup(zk, right)
     watched.wait_alarm("impaired", fires=False)
     for machine in wrong:
-        make_wrong(zk, machine)
+        restart_with_wrong_tree(zk, machine, b"the truth")
     zk.wait_until(lambda: zk.leader() in wrong, "the leader has given way to the majority", LONG_TIMEOUT_SECONDS)
     zk.wait_serving(3)
     zk.wait_until(lambda: right.said("WARNING: .* has another tree"), "it has compared its tree", LONG_TIMEOUT_SECONDS)
