@@ -14,7 +14,7 @@ SCHEDULES = (range(80), pytest.param(range(80, 430), marks=pytest.mark.slow))
 NICE = 5  # the tests that run at the same time have deadlines and this one has none, so its processes get a lower priority
 
 
-@pytest.mark.parametrize("seed", (6946, 11378, 16442, 22569, 24719, 31176, 34962, 37534, 37694, 47222))
+@pytest.mark.parametrize("seed", (6946, 11378, 16442, 22569, 24719, 31176, 34962, 37534, 37694, 37784, 47222))
 def test_a_schedule_that_has_found_a_fault_ends_well(seed: int) -> None:
     assert not schedule.run(seed).found
 

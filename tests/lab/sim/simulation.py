@@ -69,8 +69,8 @@ class Simulation(Scheduler):
         self.ensemble.tell, self.ensemble.committing = self.tell, self._committing
         self.nodes: dict[str, Node] = {}
         self.arrived: Callable[[Node], None] = lambda node: None
+        self.before_node_changes: Callable[[], None] = lambda: None  # before a boot, a hold, or the end of a node's power
         # Called after each cycle. A quick check that has passed has no result.
-        self.cycle_interrupted: Callable[[], None] = lambda: None  # before a hold or the end of a node's power
         self.cycle_ended: Callable[[Node, cycle.CycleResult | None], None] = lambda node, result: None
         self.islands: dict[str, int] = {}  # address -> island; only addresses on the same island reach each other
         self.current: Node | None = None
@@ -106,12 +106,13 @@ class Simulation(Scheduler):
     def boot(self, node: Node) -> None:
         if node.up or node.gone or node.machine.host_failed:
             return
+        self.before_node_changes()
         node.up, node.boots, node.booted = True, node.boots + 1, self.now
         node.tell(f"boots ({node.boots})")
         self.wake(node, 0.1)
 
     def power_off(self, node: Node) -> None:
-        self.cycle_interrupted()
+        self.before_node_changes()
         node.up = False
         self.ensemble.end(node.address, silent=True)
         if self.chance("lost rename") and node.files.forget_rename(self.now):
@@ -304,7 +305,7 @@ class Simulation(Scheduler):
 
     def hold(self, node: Node, seconds: float) -> None:
         """Pause the node's running cycle for `seconds`."""
-        self.cycle_interrupted()
+        self.before_node_changes()
         boots = node.boots
         self.after(seconds, lambda: self._resume(node, boots))
         node.fiber.pause()

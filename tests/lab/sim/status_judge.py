@@ -75,7 +75,7 @@ class StatusJudge:
         self._newest_generation: dict[str, int] = {}  # of which each instance has ever had data
         self._terminating_since: dict[str, float] = {}
         sim.cycle_ended = self._on_cycle_end
-        sim.cycle_interrupted = self._note_what_is_true  # what the cycle has seen may be over before the cycle ends
+        sim.before_node_changes = self._note_what_is_true  # a state may begin and end between two metrics
 
     @property
     def _now(self) -> float:
