@@ -67,9 +67,9 @@ def stop_timers(zk: Group) -> None:
     )
 
 
-def expect_well(zk: Group, *units: str) -> None:
-    """Check that these timers still run, that their looks end, and that systemd does not count "not my turn" as a failure."""
-    places = [(machine, unit) for machine in machines(zk) for unit in units]
+def expect_well(zk: Group) -> None:
+    """Check that both timers still run, that their looks end, and that systemd does not count "not my turn" as a failure."""
+    places = [(machine, unit) for machine in machines(zk) for unit in (BACKUP, DRILL)]
     assert {unit_property(machine, f"{unit}.timer", "ActiveState") for machine, unit in places} == {"ActiveState=active"}
     stop_timers(zk)
     assert {unit_property(machine, f"{unit}.service", "Result") for machine, unit in places} == {"Result=success"}
@@ -86,7 +86,7 @@ def test_a_backup_is_made_read_back_and_drilled(zk: Group, soon: None) -> None:
         zk.wait_until(lambda: list_backup_names(zk, ".verified.json"), "a backup is made, and read back", LONG)
         look(zk, DRILL)
         zk.wait_until(lambda: list_backup_names(zk, ".drilled.json"), "a server is started from it", LONG)
-    expect_well(zk, BACKUP, DRILL)
+    expect_well(zk)
     (name,) = list_backup_names(zk)
     assert list_backup_names(zk, ".verified.json") == list_backup_names(zk, ".drilled.json") == {name}
     assert f"verified {name} to its last record" in told(zk, BACKUP)
@@ -108,7 +108,8 @@ def test_a_cold_one_stops_and_starts_one_server(zk: Group, soon: None) -> None:
         zk.wait_serving(3, LONG)
     for machine in machines(zk):
         machine.run("mv", f"{SETTINGS}.hot", SETTINGS)
-    expect_well(zk, BACKUP)
+    look(zk, DRILL)
+    expect_well(zk)
     (name,) = list_backup_names(zk)
     manifest = json.loads(
         zk.region.client("s3").get_object(Bucket=BUCKET, Key=f"{backup_key_prefix(zk)}{name}{MANIFEST_SUFFIX}")["Body"].read()
