@@ -30,7 +30,7 @@ locals {
         comparison = "GreaterThanThreshold"
         threshold  = module.objects.alarms.disk_percent
         minutes    = 5
-        meaning    = "A member's disk is more than ${module.objects.alarms.disk_percent} % full, ${local.or_no_metrics} First run `zkboot status --cluster ${var.cluster}`, which names each member above 80 %. A full disk stops its server, so enlarge a volume that fills in place, with `aws ec2 modify-volume`. That needs no restart, unless the image is of zkboot 0.13.0 or older. See docs/alarms.md#disk-filling"
+        meaning    = "A member's disk is more than ${module.objects.alarms.disk_percent} % full, ${local.or_no_metrics} First run `zkboot status --cluster ${var.cluster}`, which names each member above 80 %. A full disk stops its server, so enlarge a volume that fills in place, with `aws ec2 modify-volume`. That needs no restart. See docs/alarms.md#disk-filling"
       }
       halted = {
         metric     = "Halted"
