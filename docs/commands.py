@@ -62,8 +62,8 @@ PROCEDURES = {
 COMMANDS_WITH_PAGE = {name: one for name, one in COMMANDS.items() if one.group is not HelpGroup.SYSTEMD}
 ESCAPED_BAR = "\\|"
 STATUS_EXIT_CODES = """\
-`zkboot status --cluster NAME` also exits with 3 if [the cluster's health](remote.md) is `degraded`, `down` or `off`. So a
-monitoring script must treat the exit code 3 as a problem."""
+`zkboot status --cluster NAME` also exits with 3 if [the cluster's health](remote.md) is `degraded`, `down`, `off` or
+`unknown`. So a monitoring script must treat the exit code 3 as a problem."""
 
 
 def page() -> str:

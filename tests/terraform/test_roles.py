@@ -54,6 +54,7 @@ TYPED: dict[str, tuple[str, ...]] = {
     "autoscaling attach-instances": ("administrator", GROUP),
     "autoscaling detach-instances": ("administrator", GROUP),
     "cloudtrail lookup-events": ("administrator", "*"),
+    "cloudwatch disable-alarm-actions": ("administrator", "*"),
     "ec2 associate-iam-instance-profile": ("administrator", INSTANCE),
     "ec2 create-default-vpc": ("administrator", "*"),
     "ec2 deregister-image": ("administrator", "*"),
