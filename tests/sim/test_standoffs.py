@@ -10,9 +10,9 @@ from zkboot.model import Decision, ReportedState
 from zkboot.policy import dead_hosts, operator_advice
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.remote import cluster_warnings, outage
-from zkboot.remote.cluster_facts import ClusterFacts, GroupInstance
+from zkboot.remote.fact_types import ClusterFacts, GroupInstance
 
-pytestmark = pytest.mark.slow  # the random schedules of `make test` have the same judges
+pytestmark = pytest.mark.slow  # the random schedules have the same judges
 
 
 def advise_reboot_of_silent_instances(view: ClusterView, decision: Decision) -> str:

@@ -19,8 +19,9 @@ from zkboot.loop import cycle_log
 from zkboot.record import store as records
 from zkboot.record.json_format import INTENT_COMMANDS
 from zkboot.remote import member_selection, rollout_wait, run_command
-from zkboot.remote.cluster_facts import ClusterFacts, GroupInstance, add_launch_details, gather_facts_for_command
+from zkboot.remote.cluster_facts import add_launch_details, gather_facts_for_command
 from zkboot.remote.command_progress import ProgressReader
+from zkboot.remote.fact_types import ClusterFacts, GroupInstance
 from zkboot.remote.instance_problems import find_instance_problems
 from zkboot.remote.request import QUESTION_PREFIX, REQUEST_TTL_SECONDS, CommandResult, ConfirmationQuestion, Request
 from zkboot.remote.run_command import IMAGE_TOO_OLD_MESSAGE, RequestUndeliverable

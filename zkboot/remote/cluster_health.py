@@ -15,7 +15,7 @@ from zkboot.model.cycle import append_choices
 from zkboot.policy import connectivity
 from zkboot.remote import cluster_warnings, console, health_reasons, outage
 from zkboot.remote.causes import summarize_cause
-from zkboot.remote.cluster_facts import ACTIVE_REFRESH_STATUSES, ClusterFacts, GroupInstance, SuspendedProcess
+from zkboot.remote.fact_types import ACTIVE_REFRESH_STATUSES, ClusterFacts, GroupInstance, SuspendedProcess
 from zkboot.remote.instance_problems import BLOCKING_CODES, find_instance_problems
 
 LAUNCH_BEFORE_TERMINATE_PREFERENCES = "MinHealthyPercentage=100,MaxHealthyPercentage=110"  # or else AWS terminates first

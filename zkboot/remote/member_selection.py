@@ -5,7 +5,8 @@ from collections.abc import Mapping
 from zkboot.errors import UsageError, ZkbootError
 from zkboot.model import GenerationState, Report
 from zkboot.policy.ranking import candidates_in_quarantine, candidates_on_disk, sort_newest_first
-from zkboot.remote.cluster_facts import MAX_METRICS_AGE_SECONDS, ClusterFacts, GroupInstance
+from zkboot.remote.cluster_facts import MAX_METRICS_AGE_SECONDS
+from zkboot.remote.fact_types import ClusterFacts, GroupInstance
 
 
 def find_member_by_id_prefix(facts: ClusterFacts, id_prefix: str) -> GroupInstance:

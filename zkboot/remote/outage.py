@@ -15,7 +15,7 @@ from zkboot.policy.table import ROWS_BY_NUMBER
 from zkboot.policy.terms import lowest_possible_voter_count
 from zkboot.remote import cluster_warnings
 from zkboot.remote.causes import summarize_cause
-from zkboot.remote.cluster_facts import ClusterFacts, GroupInstance
+from zkboot.remote.fact_types import ClusterFacts, GroupInstance
 from zkboot.remote.health_reasons import UnhealthyReason, parse_reason_from_metrics
 
 

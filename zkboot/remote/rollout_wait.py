@@ -5,7 +5,7 @@ from collections.abc import Callable
 
 from zkboot.errors import Halted, UnknownFact
 from zkboot.remote import cluster_health, outage
-from zkboot.remote.cluster_facts import ClusterFacts
+from zkboot.remote.fact_types import ClusterFacts
 from zkboot.remote.instance_problems import find_problems_not_covered_by
 from zkboot.text import escape_unprintable, format_duration
 

@@ -30,7 +30,7 @@ from zkboot.monitoring import metrics_collector
 from zkboot.record import json_format
 from zkboot.record import store as records
 from zkboot.remote import cluster_facts
-from zkboot.remote.cluster_facts import ClusterFacts, GroupInstance, ScalingActivity, SuspendedProcess
+from zkboot.remote.fact_types import ClusterFacts, GroupInstance, ScalingActivity, SuspendedProcess
 
 if TYPE_CHECKING:
     from tests.lab.sim.node import Node

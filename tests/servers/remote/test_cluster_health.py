@@ -11,7 +11,7 @@ from zkboot.cli.command_hints import HintRewriter
 from zkboot.errors import UnknownFact, UsageError, ZkbootError
 from zkboot.model import GenerationState, Report, ReportedState, RollingRestart
 from zkboot.remote import cluster_health, health_reasons, member_selection, rollout_wait
-from zkboot.remote.cluster_facts import ClusterFacts, GroupInstance, InstanceRefresh, ScalingActivity, SuspendedProcess
+from zkboot.remote.fact_types import ClusterFacts, GroupInstance, InstanceRefresh, ScalingActivity, SuspendedProcess
 
 FOLLOWS = {"Time": 950, "Quorum": 1, "Znodes": 5, "Decision": "healthy"}
 LEADS = FOLLOWS | {"Voters": 3, "Tolerance": 1}

@@ -13,7 +13,7 @@ from zkboot.aws import operator_mode
 from zkboot.cli import request_sender
 from zkboot.errors import UnknownFact
 from zkboot.remote import run_command
-from zkboot.remote.cluster_facts import GroupInstance
+from zkboot.remote.fact_types import GroupInstance
 from zkboot.remote.request import CommandResult, Request
 from zkboot.remote.run_command import RequestUndeliverable
 from zkboot.settings.keys import Aws, Settings

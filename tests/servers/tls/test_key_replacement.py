@@ -29,7 +29,7 @@ from zkboot.model import RollingRestart, TlsStage
 from zkboot.operator import client_certificates, key_replacement, rolling_restart
 from zkboot.record import store as records
 from zkboot.remote import rollout_wait
-from zkboot.remote.cluster_facts import ClusterFacts, GroupInstance
+from zkboot.remote.fact_types import ClusterFacts, GroupInstance
 from zkboot.settings.keys import Aws, Settings
 from zkboot.tls import authority, client_trust, sasl_users
 from zkboot.tls.ca_parameters import PEM_BLOCK_PATTERN

@@ -22,7 +22,7 @@ from zkboot.monitoring import metrics_collector
 from zkboot.node_protocols import JoinDiagnostics
 from zkboot.policy.terms import CONDITION_SERVER_NOT_SERVING
 from zkboot.remote import cluster_health, health_reasons, rollout_wait
-from zkboot.remote.cluster_facts import ClusterFacts, GroupInstance, ScalingActivity
+from zkboot.remote.fact_types import ClusterFacts, GroupInstance, ScalingActivity
 from zkboot.settings.keys import Aws, Node, Settings
 from zkboot.zookeeper.data import node_state_file
 from zkboot.zookeeper.protocol.join_diagnostics import extract_last_errors

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from zkboot.remote import cluster_health
-from zkboot.remote.cluster_facts import ClusterFacts, GroupInstance, InstanceRefresh, SuspendedProcess
+from zkboot.remote.fact_types import ClusterFacts, GroupInstance, InstanceRefresh, SuspendedProcess
 
 PROCESSES = ("Launch", "Terminate", "InstanceRefresh", "AZRebalance", "HealthCheck")
 REFRESHING = {"refreshes": (InstanceRefresh("InProgress", 0, "", 0),)}

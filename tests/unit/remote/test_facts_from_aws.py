@@ -17,7 +17,7 @@ from zkboot.aws.cloudwatch_logs import LogGroup, StoredLogEvent
 from zkboot.errors import EXIT_USAGE, EXIT_WAITING, UnknownFact, UsageError
 from zkboot.model import GenerationState, RollingRestart
 from zkboot.remote import cluster_facts, cluster_warnings, console, member_selection, recovery_facts
-from zkboot.remote.cluster_facts import (
+from zkboot.remote.fact_types import (
     ClusterFacts,
     Ec2Description,
     GroupInstance,
