@@ -10,9 +10,9 @@ from zkboot.model import Action
 from zkboot.model.cycle import append_choices
 from zkboot.policy import data_loss
 from zkboot.remote import cluster_health, cluster_warnings, current_metrics, outage
-from zkboot.remote.cluster_facts import ClusterFacts, GroupInstance
 from zkboot.remote.cluster_health import Health
 from zkboot.remote.cluster_list import ClusterSummary
+from zkboot.remote.fact_types import ClusterFacts, GroupInstance
 from zkboot.remote.instance_problems import find_failing_launches, find_problems_not_covered_by
 from zkboot.text import escape_unprintable, format_duration, format_table
 
@@ -133,6 +133,7 @@ def _collect_problems(facts: ClusterFacts) -> list[ZkbootError]:
     warnings = [
         *cluster_health.describe_lasting_faults(facts),
         *cluster_warnings.describe_filling_disks(facts),
+        *cluster_warnings.describe_slow_writes(facts),
         *cluster_warnings.describe_notices(facts, degrading=False),
     ]
     other_processes = set(facts.suspended_processes) - set(cluster_health.find_blocking_suspensions(facts))

@@ -11,11 +11,13 @@ from zkboot.model import ReasonCode
 from zkboot.monitoring.notices import DEGRADING_NOTICES
 from zkboot.policy import connectivity
 from zkboot.remote.causes import summarize_cause
-from zkboot.remote.cluster_facts import ClusterFacts, GroupInstance, SuspendedProcess
+from zkboot.remote.fact_types import ClusterFacts, GroupInstance, SuspendedProcess
 from zkboot.tls.auth_problems import RESTART_ADVICE
 
 FILLING_DISK_PERCENT = 80.0  # the default of the alarm `disk-filling`
 FILLING_DISK_PAGE = "docs/alarms.md#disk-filling"
+SLOW_WRITE_MS = 1000  # of the metric `Pulse`
+SLOW_WRITES_PAGE = "docs/troubleshooting.md#writes-are-slow"
 SUSPENSION_PAGE = "docs/troubleshooting.md#auto-scaling-is-suspended"
 EFFECT_BY_SUSPENDED_PROCESS = {
     "Launch": "no instance is launched",
@@ -73,6 +75,16 @@ def describe_filling_disks(facts: ClusterFacts) -> list[str]:
     """Return one sentence for all instances with a disk that fills, or none."""
     filling = [f"{m.id} at {m.disk_percent:g} %" for m in facts.members if m.disk_percent > FILLING_DISK_PERCENT]
     return [f"a disk is filling: {', '.join(filling)}; see {FILLING_DISK_PAGE}"] if filling else []
+
+
+def describe_slow_writes(facts: ClusterFacts) -> list[str]:
+    """Return one sentence for all members of a quorum whose last health probe was slow, or none.
+
+    The sentence gives no duration, because a probe without an answer reports only its timeout.
+    """
+    durations = {member.id: member.metrics.get("Pulse") for member in facts.members if member.metrics.get("Quorum")}
+    slow = ", ".join(instance for instance, ms in durations.items() if isinstance(ms, int | float) and ms > SLOW_WRITE_MS)
+    return [f"writes are slow: the last health probe took over a second on {slow}; see {SLOW_WRITES_PAGE}"] if slow else []
 
 
 def describe_notices(facts: ClusterFacts, degrading: bool) -> list[str]:

@@ -22,7 +22,7 @@ from zkboot.model import GenerationState, Report, ReportedState
 from zkboot.monitoring import metrics_collector
 from zkboot.policy.table import ROWS
 from zkboot.remote import cluster_facts, member_selection, recovery_facts, rollout_wait
-from zkboot.remote.cluster_facts import ClusterFacts, GroupInstance, SuspendedProcess
+from zkboot.remote.fact_types import ClusterFacts, GroupInstance, SuspendedProcess
 from zkboot.settings.keys import Aws, Node, Settings
 
 NOW = 100_000
@@ -201,6 +201,29 @@ def test_a_filling_disk_is_named_and_changes_no_exit_code() -> None:
     (document,) = parse_and_validate(format_status_json(facts), "overview")
     assert warning in format_status_text(facts).splitlines()
     assert (document["health"], [problem["error"] for problem in document["problems"]]) == ("healthy", [warning])
+
+
+def test_slow_writes_are_named_and_change_no_exit_code() -> None:
+    facts = gather({5: LEADS | {"Pulse": 3333.3}}, {5: FOLLOWS | {"Pulse": 1200}}, {5: FOLLOWS | {"Pulse": 900.0}})
+    (document,) = parse_and_validate(format_status_json(facts), "overview")
+    (warning,) = [problem["error"] for problem in document["problems"]]
+    assert warning.startswith("WARNING: writes are slow")
+    assert warning.endswith(" on i-1, i-2; see docs/troubleshooting.md#writes-are-slow")
+    assert warning in format_status_text(facts).splitlines() and document["health"] == "healthy"
+
+
+@pytest.mark.parametrize(
+    "sent",
+    [
+        {65: FOLLOWS | {"Pulse": 3333.3}, 5: FOLLOWS | {"Pulse": 4.0}},
+        {170: FOLLOWS | {"Pulse": 3333.3}},
+        {5: FOLLOWS | {"Pulse": 3333.3, "Quorum": 0}},
+        {5: FOLLOWS | {"Pulse": "long"}},
+    ],
+    ids=["fast again", "outdated", "no quorum", "no number"],
+)
+def test_only_a_current_probe_in_a_quorum_shows_slow_writes(sent: Sent) -> None:
+    assert "writes are slow" not in format_status_text(gather({5: LEADS}, {5: FOLLOWS}, sent))
 
 
 @pytest.mark.parametrize("reported", ("3", ""), ids=("a fresh report", "an old report"))
