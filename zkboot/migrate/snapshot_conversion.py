@@ -16,7 +16,7 @@ from zkboot.backup.manifest import PIECE_BYTES
 from zkboot.backup.sequence_verifier import max_loadable_record_bytes
 from zkboot.backup.verify import LogCallback
 from zkboot.errors import DamagedData, NotEnoughDiskSpace, UnknownFact, ZkbootError
-from zkboot.migrate import gap_detection, import_files, required_settings, s3_source
+from zkboot.migrate import file_extraction, gap_detection, import_files, required_settings, s3_source
 from zkboot.migrate.import_files import ImportFolders
 from zkboot.model import ClusterIdentity
 from zkboot.restore import drill, scratch_server
@@ -197,7 +197,7 @@ def _repair_torn_logs(folders: ImportFolders, folder: str, max_record_bytes: int
     if not any(txnlog.is_torn_and_repairable(log, max_record_bytes) for log in logs):
         return None
     files.make_folder(folder)
-    copies = [import_files.copy_log(log, folder) for log in logs]
+    copies = [file_extraction.copy_log(log, folder) for log in logs]
     for copy in copies:
         txnlog.repair_torn_log(copy, f"{folder}/new", max_record_bytes)
     return folders._replace(log_dir=folder)
@@ -211,7 +211,7 @@ def _require_disk_and_memory(folder: str, size: int, heap: int) -> None:
         raise NotEnoughDiskSpace(
             f"loading the files needs {format_size(needed_disk)} of disk, {folder} has {format_size(free)} free: nothing was"
             " done",
-            import_files.LARGER_DISK_ADVICE,
+            file_extraction.LARGER_DISK_ADVICE,
         )
     available = sizing.read_available_memory_bytes()
     needed_memory = heap + scratch_server.JVM_OVERHEAD_BYTES

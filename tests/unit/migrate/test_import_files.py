@@ -18,6 +18,7 @@ from tests.lab.zk_data import LOG_HEADER, pack_log_entry, write_log, write_snaps
 from zkboot import files
 from zkboot.errors import DamagedData, NotEnoughDiskSpace, UsageError, ZkbootError
 from zkboot.migrate import import_files, s3_source, snapshot_conversion
+from zkboot.restore.seed_files import DISK_HEADROOM_BYTES
 from zkboot.settings.keys import Aws, Node, Settings
 
 
@@ -218,7 +219,7 @@ def test_damage_in_an_archive_is_named_by_the_archive(data: Path, tmp_path: Path
 
 
 def test_an_archive_that_is_larger_than_the_disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(files, "free_bytes", lambda folder: import_files.DISK_HEADROOM_BYTES + 100_000)
+    monkeypatch.setattr(files, "free_bytes", lambda folder: DISK_HEADROOM_BYTES + 100_000)
     packed = gzip.compress(LOG_HEADER + pack_log_entry(1) + b"x" * 10_000_000)
     (tmp_path / "log.1.gz").write_bytes(packed)
     for path in (archive(tmp_path, ("snapshot.1", bytes(200_000))), tmp_path / "log.1.gz"):
@@ -228,7 +229,7 @@ def test_an_archive_that_is_larger_than_the_disk(tmp_path: Path, monkeypatch: py
 
 
 def test_a_compressed_file_that_cannot_be_loaded_here_fills_no_disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(files, "free_bytes", lambda folder: import_files.DISK_HEADROOM_BYTES + 20_000_000)
+    monkeypatch.setattr(files, "free_bytes", lambda folder: DISK_HEADROOM_BYTES + 20_000_000)
     packed = tmp_path / "snapshot.5.gz"
     packed.write_bytes(gzip.compress(write_snapshot(tmp_path / "plain", 5, data=bytes(10_000_000)).read_bytes(), 1))
     with pytest.raises(NotEnoughDiskSpace):
@@ -240,7 +241,7 @@ def test_a_disk_that_fills_during_the_extraction_keeps_room_for_the_server(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     log = tmp_path / "unpacked/log.1"
-    monkeypatch.setattr(files, "free_bytes", lambda folder: import_files.DISK_HEADROOM_BYTES + (0 if log.exists() else 100_000))
+    monkeypatch.setattr(files, "free_bytes", lambda folder: DISK_HEADROOM_BYTES + (0 if log.exists() else 100_000))
     with pytest.raises(NotEnoughDiskSpace):
         find(archive(tmp_path, ("log.1", LOG_HEADER + pack_log_entry(1))))
     assert not log.read_bytes()
@@ -272,7 +273,7 @@ def assert_only_used_data_is_stored(folder: Path, unpurged: dict[str, bytes], na
 def test_an_archive_that_was_never_purged_needs_room_only_for_its_newest_data(
     unpurged: dict[str, bytes], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(files, "free_bytes", lambda folder: import_files.DISK_HEADROOM_BYTES + 100_000)
+    monkeypatch.setattr(files, "free_bytes", lambda folder: DISK_HEADROOM_BYTES + 100_000)
     find(archive(tmp_path, *unpurged.items()))
     assert_only_used_data_is_stored(tmp_path / "unpacked", unpurged, USED_FILES)
 
@@ -316,7 +317,7 @@ def test_the_advice_for_an_archive_works_with_cluster(data: Path, tmp_path: Path
         ([snapshot, log], 0, "on an instance, without --cluster"),
         (
             [snapshot, log],
-            import_files.DISK_HEADROOM_BYTES + max(len(snapshot[1]), len(log[1])),
+            DISK_HEADROOM_BYTES + max(len(snapshot[1]), len(log[1])),
             "on an instance, without --cluster",
         ),
     ):
