@@ -1,8 +1,10 @@
 """Collects everything that docs/compatibility.md calls public, from the code of this checkout.
 
-The tests compare it with the lists of each release: `lists/VERSION.json`, and the Python names in `zkboot/legacy/releases`. At a
-release, `ZKBOOT_FORMER_NAMES=1 python -m tests.unit.released.public` writes the new version's lists. An existing list never
-changes. The Python names are those of 0.1.0 to 0.7.0, and none is added.
+The tests compare it with the lists of each release: `lists/VERSION.json` and `python_names/VERSION.json`. The two lists of Python
+names that the package itself reads are in `zkboot/legacy/releases`. The names are those of 0.1.0 to 0.7.0, and none is added.
+
+At a release, `ZKBOOT_FORMER_NAMES=1 python -m tests.unit.released.public` writes the new version's lists. An existing list never
+changes.
 """
 
 import argparse
@@ -27,8 +29,11 @@ from zkboot.monitoring.metrics import METRICS
 
 ROOT = Path(__file__).resolve().parents[3]
 LISTS = Path(__file__).with_name("lists")
-PYTHON_LISTS = ROOT / "zkboot/legacy/releases"
-PYTHON_NAMES = {path.stem: json.loads(path.read_text(encoding="utf-8")) for path in sorted(PYTHON_LISTS.glob("*.json"))}
+PYTHON_LISTS = Path(__file__).with_name("python_names")
+PYTHON_NAMES = {
+    path.stem: json.loads(path.read_text(encoding="utf-8"))
+    for path in sorted((*PYTHON_LISTS.glob("*.json"), *ROOT.glob("zkboot/legacy/releases/*.json")))
+}
 RELEASES = {path.stem: json.loads(path.read_text(encoding="utf-8")) for path in sorted(LISTS.glob("*.json"))}
 
 

@@ -1,7 +1,7 @@
 """Reads the lists of the kept Python names, `VERSION.json` in this folder. The list of a release never changes.
 
 A list has the `names` of each module and the `members` of each class, with their parameters in that release, as
-`NAME(required optional= * keyword_only)`.
+`NAME(required optional= * keyword_only)`. Only the tests read the other releases' lists, in `tests/unit/released/python_names`.
 """
 
 import json
