@@ -27,6 +27,8 @@ from zkboot.zookeeper.protocol import four_letter_words
 
 LOOPBACK = "127.0.0.1"
 HEAP_BYTES_PER_FILE_BYTE = 8  # a snapshot or a log of small znodes needs that much
+COMMIT_LOG_COUNT = 500  # a server keeps so many replayed transactions in its heap; ZooKeeper allows no lower number
+HEAP_BYTES_PER_COMMIT_LOG_BYTE = 2
 JVM_OVERHEAD_BYTES = 96 * sizing.MIB  # the JVM's memory besides its heap
 MIN_LOAD_BYTES_PER_SECOND = sizing.MIB  # for small znodes, with the CPU time that a busy member leaves
 DISK_HEADROOM_BYTES = 128 * sizing.MIB  # for a new transaction log
@@ -78,7 +80,8 @@ class ScratchServer:
             service="process",
         )
         system_properties = tuple(flag for flag in settings.zookeeper.jvm_flags if flag.startswith("-Dzookeeper."))
-        zookeeper = settings.zookeeper._replace(jvm_flags=(*JVM_FLAGS, *system_properties))
+        commit_log = f"-Dzookeeper.commitLogCount={COMMIT_LOG_COUNT}"  # it comes last, and so overrides a member's higher number
+        zookeeper = settings.zookeeper._replace(jvm_flags=(*JVM_FLAGS, *system_properties, commit_log))
         self.port = 0  # on the loopback address; `start` chooses it
         self._settings = settings._replace(node=node, zookeeper=zookeeper)
         self._set_heap(heap_bytes)
@@ -192,7 +195,9 @@ def provision_scratch_server(
     The server is removed when the context ends. Raises InsufficientResources if disk space is short now, or if the memory is
     short even for the smallest heap.
     """
-    heap_bytes = compute_heap_for_backup(settings, manifest, sizing.read_total_memory_bytes(), stream_size.created_bytes)
+    commit_log_bytes = min(stream_size.total_bytes, COMMIT_LOG_COUNT * stream_size.largest_record_bytes)
+    added_bytes = stream_size.created_bytes + commit_log_bytes * HEAP_BYTES_PER_COMMIT_LOG_BYTE // HEAP_BYTES_PER_FILE_BYTE
+    heap_bytes = compute_heap_for_backup(settings, manifest, sizing.read_total_memory_bytes(), added_bytes)
     with clean_up_before_and_after(DrillServer(settings, heap_bytes)) as server:
         require_memory_and_disk(settings, manifest, sizing.MIN_HEAP_BYTES, stream_size.total_bytes)
         yield server
@@ -213,7 +218,7 @@ def clean_up_before_and_after(server: ScratchServer) -> Iterator[ScratchServer]:
 def compute_heap_for_backup(settings: Settings, manifest: Manifest, memory_bytes: int, created_bytes: int = 0) -> int:
     """Return the scratch server's heap in bytes: enough for the backup's tree, but no more than the ensemble's own servers have.
 
-    The ensemble's servers hold the same tree, so their heap is enough. `created_bytes` is what the stream adds to the tree.
+    The ensemble's servers hold the same tree, so their heap is enough. `created_bytes` is what the stream adds to the files.
     """
     return compute_heap_for_files(
         settings, manifest.uncompressed_bytes + created_bytes, [file.path for file in manifest.files], memory_bytes

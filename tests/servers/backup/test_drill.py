@@ -14,6 +14,7 @@ from kazoo.security import make_digest_acl
 from tests.lab.aws import AwsNode
 from tests.lab.servers import Machine, open_machines, wait_for
 from tests.lab.settings import SMALL_JVM_FLAGS
+from tests.lab.stream import MemoryBucket, back_up_data_dir, make_repository, read_log_entries, upload_segments
 from tests.servers.backup.ensemble import BackgroundWriter, BackupNode, client, write_identity_znode
 from zkboot import steps
 from zkboot.backup import age_file, file_selection, tarball
@@ -229,3 +230,21 @@ def test_a_server_that_does_not_start_is_told_and_marks_nothing(place: BackupNod
     assert known and known.drill and "it said nothing" in drill.read_last_failure(place.settings, 0.0)
     entry = place.listed().latest
     assert entry and not entry.damaged_at and not entry.drill_passed_at
+
+
+def test_a_drill_passes_after_a_burst_of_large_writes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The tree stays small, but the scratch server keeps the last writes that it replays. They exceed the smallest heap."""
+    monkeypatch.setattr(sizing, "MIN_HEAP_BYTES", 48 * sizing.MIB)  # so that a shorter burst is enough
+    bucket = MemoryBucket()
+    with open_machines(tmp_path, 1, heap="512m") as (machine,):
+        machine.create()
+        write_identity_znode(machine)
+        with client(machine) as zk:
+            zk.create("/state")
+            backup = back_up_data_dir(bucket, machine.data)
+            for _ in range(60):
+                zk.set("/state", b"x" * 900_000)
+        upload_segments(bucket, read_log_entries(machine.data, backup.last), backup.last, most=4)
+    said: list[str] = []
+    drill.run_drill(make_repository(bucket), machine.settings, backup, "a test", said.append)
+    assert "transactions of the stream holds" in said[-1]
