@@ -82,9 +82,12 @@ def has_left_ensemble_and_dns(view: ClusterView) -> bool:
 
 
 def has_left_ensemble(view: ClusterView) -> bool:
-    """Whether Auto Scaling waits for this former member, whose server is stopped, while the other members serve."""
+    """Whether Auto Scaling waits for this former member, whose server is stopped, while the other members serve.
+
+    While a load balancer drains the instance, its state is `Terminating`, and the termination hook can begin at any moment.
+    """
     instance = view.group.instances.get(view.observation.me.instance_id) if view.group and view.group.desired else None
-    if instance is None or instance.lifecycle != "Terminating:Wait" or view.quorum is None:
+    if instance is None or instance.lifecycle not in ("Terminating", "Terminating:Wait") or view.quorum is None:
         return False
     return (
         view.observation.disk.state is DiskState.DATA
