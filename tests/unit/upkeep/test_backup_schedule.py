@@ -152,6 +152,26 @@ def test_of_two_drills_the_later_one_holds_and_either_was_one(drilled: float, di
     ) and not entry.damaged_at
     assert schedule.seconds_drill_overdue(found, DAY) == 1 - DAY
     assert bool(schedule.reason_drills_are_unhealthy(found, DAY)) == (drilled < differs)
+
+
+@pytest.mark.parametrize("newer_backup_differed", [True, False])
+@pytest.mark.parametrize("differed_last", [True, False])
+def test_of_the_drills_of_two_backups_the_later_drill_holds(newer_backup_differed: bool, differed_last: bool) -> None:
+    differed, passed = sorted((NAME, backup_name_at(BEGAN - DAY)), reverse=newer_backup_differed)
+    objects = (f"{passed}.manifest.json", f"{passed}.drilled.json", f"{differed}.manifest.json", f"{differed}.differs.json")
+    drilled, differs = (BEGAN + 8, BEGAN + 9) if differed_last else (BEGAN + 9, BEGAN + 8)
+    found = listed(BEGAN + 10, *objects, drilled=drilled, differs=differs)
+    assert schedule.reason_drills_are_unhealthy(found, DAY) == (
+        f"backup {differed} differed in its drill" if differed_last else ""
+    )
+    assert schedule.seconds_drill_overdue(found, DAY) == 1 - DAY
+
+
+def test_after_a_drill_that_differed_the_next_backup_is_drilled_at_once_although_an_older_drill_passed() -> None:
+    passed, differed = backup_name_at(BEGAN - 2 * DAY), backup_name_at(BEGAN - DAY)
+    backups = (f"{name}.manifest.json" for name in (passed, differed, NAME))
+    found = listed(BEGAN + 10, *backups, f"{passed}.drilled.json", f"{differed}.differs.json")
+    assert schedule.seconds_drill_overdue(found, 7 * DAY) == 10
     assert schedule.reason_drills_are_unhealthy(found._replace(listed_at=BEGAN + 2 * DAY), DAY), "also if the next one cannot run"
 
 
