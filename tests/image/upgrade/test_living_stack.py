@@ -32,6 +32,7 @@ RELEASES = {
     "0.11.0": "84c5f9ce",
     "0.12.0": "fbde43ab",
     "0.13.0": "cc744a75",
+    "0.14.0": "591b8ea5",
 }
 CLUSTER, NAME, ZONE = "upgraded", "zk.upgraded.internal", "Z0123456789ABCDEFGHIJ"
 WAIT = ("status", "--wait", "--timeout", "20m")
