@@ -222,7 +222,7 @@ def test_the_first_apply_of_the_readme_lets_clients_and_operators_in() -> None:
 
 @pytest.mark.parametrize("pages", ["README.md", "*/README.md", "docs/*.md"])
 def test_what_is_typed_on_an_instance_is_typed_as_root(pages: str) -> None:
-    for page in CHECKOUT.glob(pages):
+    for page in CHECKOUT.glob(pages.replace("*/", "[!.]*/")):  # without hidden folders, such as pytest's cache
         on_an_instance = r"(?:zkboot|journalctl) (?!clusters|completion|.*--cluster|.*--from s3)"
         assert [line for line in code_lines(page.read_text(), "sh") if re.match(on_an_instance, line)] == [], page
 

@@ -18,7 +18,7 @@ from zkboot.cli.parser import COMMANDS, parse_command_line
 from zkboot.settings.keys import KEYS, SECTIONS
 
 CHECKOUT = Path(__file__).parents[3]
-PAGES = sorted((*CHECKOUT.glob("*.md"), *(CHECKOUT / "docs").glob("*.md"), *CHECKOUT.glob("*/README.md")))
+PAGES = sorted((*CHECKOUT.glob("*.md"), *(CHECKOUT / "docs").glob("*.md"), *CHECKOUT.glob("[!.]*/README.md")))
 pages = pytest.mark.parametrize("page", PAGES, ids=lambda path: str(path.relative_to(CHECKOUT)))
 # Names that look like settings: a unit, a file, a Terraform variable, Kafka's setting, and Datadog's metrics.
 OTHERS = {

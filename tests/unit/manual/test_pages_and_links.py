@@ -9,7 +9,7 @@ from docs.generate import PAGES
 from tests.lab.manual import FENCED_BLOCK_PATTERN, read_headings
 
 CHECKOUT = Path(__file__).parents[3]
-TEXTS = sorted((*CHECKOUT.glob("*.md"), *(CHECKOUT / "docs").rglob("*.md"), *CHECKOUT.glob("*/README.md")))
+TEXTS = sorted((*CHECKOUT.glob("*.md"), *(CHECKOUT / "docs").rglob("*.md"), *CHECKOUT.glob("[!.]*/README.md")))
 # What the messages and alarms of released versions name. Those versions still run somewhere.
 RELEASED = (
     "acls.md",
