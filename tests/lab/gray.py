@@ -22,7 +22,7 @@ from tests.lab import ensemble
 from tests.lab.group import Group
 from tests.lab.machines import Machine
 from tests.lab.processes import state_and_parent
-from tests.lab.scenario_helpers import between_cycles, wait_serving_after_restart
+from tests.lab.scenario_helpers import between_cycles, kill_server_and_wait, wait_serving_after_restart
 from tests.lab.stream import read_log_entries
 from zkboot.zookeeper.file_formats import data_files
 
@@ -153,7 +153,6 @@ def restart_with_wrong_tree(zk: Group, machine: Machine, truth: bytes) -> None:
     """Kill the machine's server, falsify the write of `truth` in its log, and wait until the server serves again."""
     server = machine.server_pid
     with between_cycles(machine):
-        machine.kill_server()
-        zk.wait_until(lambda: not machine.server_pid, "its server has ended")
+        kill_server_and_wait(zk, machine)
         falsify_log_entry(machine.root / "vol/data", truth)
     wait_serving_after_restart(zk, machine, server)

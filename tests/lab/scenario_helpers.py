@@ -215,6 +215,12 @@ def return_disk(machine: Machine) -> None:
     (machine.root / "vol.hidden").rename(volume)
 
 
+def kill_server_and_wait(zk: Group, machine: Machine) -> None:
+    """Kill the machine's server, and wait until it has ended. The caller must keep zkboot from starting it again."""
+    machine.kill_server()
+    zk.wait_until(lambda: not machine.server_pid, f"the server of {machine} has ended")
+
+
 def wait_serving_after_restart(zk: Group, machine: Machine, before: int) -> None:
     """Wait until the machine serves with another server process than `before`."""
     zk.wait_until(lambda: machine.server_pid not in (0, before) and machine.answer(), f"{machine} serves again")

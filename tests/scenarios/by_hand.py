@@ -7,11 +7,6 @@ from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS
 CONFIRM = ("--confirm", "zk")
 
 
-def stop_server(zk: Group, machine: Machine) -> None:
-    machine.kill_server()
-    zk.wait_until(lambda: not machine.server_pid, "its server is stopped")
-
-
 def adopt_machine(zk: Group, machine: Machine) -> None:
     other = next(m for m in zk.living if m is not machine)
     done = machine.zkboot("adopt", "--through", other.address, *CONFIRM, timeout=LONG_TIMEOUT_SECONDS)

@@ -13,6 +13,7 @@ from tests.lab.scenario_helpers import (
     count_server_processes,
     expect_log_line,
     force_full_check,
+    kill_server_and_wait,
     newest_machine,
     read_cluster_record,
     watch_launches,
@@ -137,8 +138,7 @@ def test_two_zkboots_at_once_on_a_node(zk: Group) -> None:
     follower.freeze_zkboot()
     follower.kill_zkboot()  # a zkboot process in the middle of a turn holds the lock, even if it is frozen
     with assert_no_write_lost(zk):
-        follower.kill_server()
-        zk.wait_until(lambda: not follower.server_pid, "its server has ended")
+        kill_server_and_wait(zk, follower)
         both = [follower.start_zkboot("recover") for _ in range(2)]
         words = [process.communicate(timeout=TIMEOUT_SECONDS)[0] for process in both]
         zk.wait_until(follower.answer, "it serves again")

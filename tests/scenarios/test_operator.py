@@ -17,6 +17,7 @@ from tests.lab.scenario_helpers import (
     delete_record,
     expect_log_line,
     force_full_check,
+    kill_server_and_wait,
     nobody_serves,
     put_record,
     read_cluster_record,
@@ -24,7 +25,7 @@ from tests.lab.scenario_helpers import (
     wait_for_log_line,
 )
 from tests.lab.settings import LONG_TIMEOUTS
-from tests.scenarios.by_hand import CONFIRM, adopt_machine, stop_server
+from tests.scenarios.by_hand import CONFIRM, adopt_machine
 
 
 def test_without_the_clusters_name_or_over_a_live_ensemble_nothing_is_done(zk: Group) -> None:
@@ -117,7 +118,7 @@ def test_an_ensemble_that_others_built_is_adopted_one_member_after_the_other(reg
     remove_zkboot_state(zk)
     first, _, last = zk.living
     with assert_no_write_lost(zk):
-        stop_server(zk, first)
+        kill_server_and_wait(zk, first)
         with region.unlisted(last, first):
             adopt_machine(zk, first)
         assert last.instance_id not in [claim["instance_id"] for claim in read_cluster_record(zk)["members"].values()]
@@ -125,7 +126,7 @@ def test_an_ensemble_that_others_built_is_adopted_one_member_after_the_other(reg
             wait_for_log_line(machine, kept, region)
             assert machine.answer(), "it serves on"
             with expect_log_line(region, kept, machine):
-                stop_server(zk, machine)
+                kill_server_and_wait(zk, machine)
             adopt_machine(zk, machine)
         zk.wait_serving(3)
     assert_generation_created(zk, 1)
@@ -162,8 +163,7 @@ def test_an_ensemble_whose_own_record_is_missing_is_not_adopted(zk: Group) -> No
         for one in zk.living:
             one.freeze_zkboot()
             one.kill_zkboot()  # a zkboot process in the middle of a turn holds the lock, even if it is frozen
-        machine.kill_server()
-        zk.wait_until(lambda: not machine.server_pid, "its server is stopped")
+        kill_server_and_wait(zk, machine)
         lost = delete_record(zk)
         there, held = kept_of(zk), told_of_the_ensemble(machine)
         refused = machine.zkboot("adopt", "--through", other.address, *CONFIRM)

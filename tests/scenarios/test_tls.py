@@ -21,6 +21,7 @@ from tests.lab.scenario_helpers import (
     LONG_TIMEOUT_SECONDS,
     assert_generation_created,
     assert_no_write_lost,
+    kill_server_and_wait,
     read_cluster_record,
     remove_zkboot_state,
     replace_all_machines,
@@ -30,7 +31,7 @@ from tests.lab.scenario_helpers import (
 from tests.lab.settings import LONG_TIMEOUTS, WITH_TLS, deep_merge, zookeeper_home
 from tests.lab.survivors import list_ledger_znodes
 from tests.lab.tls import create_tls_ensemble, has_switched, read_super_password, tls_stages, write_client_pem
-from tests.scenarios.by_hand import adopt_machine, stop_server
+from tests.scenarios.by_hand import adopt_machine
 from zkboot.errors import ZkbootError
 from zkboot.model import TlsStage
 from zkboot.tls import authority, ca_parameters
@@ -182,7 +183,7 @@ def test_an_operator_adopts_drills_reseeds_and_restores_with_tls(region: Region)
     remove_zkboot_state(zk)
     with assert_no_write_lost(zk):
         for machine in zk.living:
-            stop_server(zk, machine)
+            kill_server_and_wait(zk, machine)
             adopt_machine(zk, machine)
         zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
     assert_generation_created(zk, 1)

@@ -7,9 +7,8 @@ import pytest
 from kazoo.security import make_acl, make_digest_acl
 
 from tests.lab import ensemble, gray, vault
-from tests.lab.group import BUCKET, Group
+from tests.lab.group import BUCKET
 from tests.lab.laptop import CLUSTER
-from tests.lab.machines import Machine
 from tests.lab.network import Namespaces
 from tests.lab.on_call import type_block
 from tests.lab.region import REGION
@@ -18,6 +17,7 @@ from tests.lab.scenario_helpers import (
     LONG_TIMEOUT_SECONDS,
     between_cycles,
     delete_record,
+    kill_server_and_wait,
     wait_for_log_line,
     wait_serving_after_restart,
     watch_launches,
@@ -35,11 +35,6 @@ pytestmark = pytest.mark.long
 
 LAUNCH_REFUSED = "AWS refuses to launch an instance"
 NO_CAPACITY = "We currently do not have sufficient … capacity in the Availability Zone you requested"
-
-
-def kill_server(zk: Group, machine: Machine) -> None:
-    machine.kill_server()
-    zk.wait_until(lambda: not machine.server_pid, "the server has ended")
 
 
 @pytest.mark.parametrize("story", [Namespaces], indirect=True)
@@ -155,7 +150,7 @@ def test_a_snapshot_lacks_an_acl(story: AlarmStory) -> None:
     member.kill_server()  # a server writes a snapshot at its start
     wait_serving_after_restart(zk, member, server)
     with between_cycles(member):
-        kill_server(zk, member)
+        kill_server_and_wait(zk, member)
         drop_newest_acl_from_snapshot(member.root / "vol/data/version-2")
     with story.alarm("lost-acls") as reader:
         reader.run_the_mails_command(f"{member.instance_id}, the server has lost the ACL")
