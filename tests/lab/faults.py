@@ -114,6 +114,11 @@ def deny(fault: Fault, call: ApiCall, carry_out: Callable[[], HttpResponse]) -> 
     return error_answer(call, "AccessDenied", f"not authorized to perform: {call.action} (a fault of the lab)")
 
 
+def deny_explicitly(fault: Fault, call: ApiCall, carry_out: Callable[[], HttpResponse]) -> HttpResponse:
+    refusal = f'not authorized to perform: {call.action} on resource: "{call.resources[0]}"'
+    return error_answer(call, "AccessDenied", f"{refusal} with an explicit deny in a service control policy")
+
+
 def throttle(fault: Fault, call: ApiCall, carry_out: Callable[[], HttpResponse]) -> HttpResponse:
     """Answer "slower" in each service's own way, from "Common errors" in the API references."""
     code = {"s3": "SlowDown", "ec2": "RequestLimitExceeded", "query": "Throttling", "json": "ThrottlingException"}[call.protocol]
@@ -170,6 +175,33 @@ def omit_instance(instance_id: str) -> "FaultEffect":
         return HttpResponse(answer.status, headers, body)
 
     return effect
+
+
+class EncryptionRule(Fault):
+    """An organization's policy that denies each of zkboot's uploads unless it names this encryption, also to an administrator.
+
+    `kms_keys` has the key that each bucket demands. The parts of an upload cannot name an encryption, so its beginning is judged.
+    """
+
+    def __init__(self, sse: str, kms_keys: Mapping[str, str] | None = None) -> None:
+        super().__init__(deny_explicitly)
+        self._sse = sse
+        self._kms_keys = kms_keys or {}
+        self.accepted: set[str] = set()  # each is BUCKET/KEY
+        self.refused: set[str] = set()
+
+    def meets(self, who: str, call: ApiCall, environ: Environ) -> bool:
+        begins_upload = call.action == "s3:PutObject" and "uploadId" not in environ.get("QUERY_STRING", "")
+        if self.ended.is_set() or not begins_upload or "zkboot/" not in environ.get("HTTP_USER_AGENT", ""):
+            return False
+        path = call.resources[0].partition(":::")[2]
+        named = [environ.get(f"HTTP_X_AMZ_SERVER_SIDE_ENCRYPTION{suffix}") for suffix in ("", "_AWS_KMS_KEY_ID")]
+        is_refused = named != [self._sse, self._kms_keys.get(path.partition("/")[0])]
+        (self.refused if is_refused else self.accepted).add(path)
+        return is_refused
+
+    def has_cost_no_object(self) -> bool:
+        return self.refused <= self.accepted
 
 
 def is_conditional(environ: Environ) -> bool:

@@ -1,10 +1,12 @@
 """Every example of every command's `--help` runs on real servers, as it is printed.
 
 Only times, zxids, names of backups, ids and locations are replaced. A comment says where an example meets only its refusal.
+The account denies each upload that does not name its encryption, so the stories also find a command that forgets to name it.
 """
 
 import pytest
 
+from tests.lab.faults import EncryptionRule
 from tests.lab.laptop import LOG_GROUP, SsmAgents, open_stack_region, ship_metrics_to_log_group
 from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS
 from tests.lab.settings import LONG_TIMEOUTS, NO_AUTO_RESTORE, deep_merge
@@ -129,7 +131,9 @@ STORIES: dict[str, list[Example | Event]] = {
         events.expect_no_parameters,
     ],
 }
-SETTINGS = deep_merge(LONG_TIMEOUTS, {"aws": {"log_group": LOG_GROUP}, "timing": {"recover_interval": 3}})
+SETTINGS = deep_merge(
+    LONG_TIMEOUTS, {"aws": {"log_group": LOG_GROUP}, "timing": {"recover_interval": 3}, "backup": {"sse": "AES256"}}
+)
 STORY_SETTINGS = {"disaster": NO_AUTO_RESTORE | {"backup": COPY_SETTINGS}, "keys": {"zookeeper": {"tls": "required"}}}
 
 
@@ -145,6 +149,7 @@ def test_each_example_does_what_it_promises(story: str, stage: Stage, monkeypatc
     stage.close()
     with open_stack_region() as region, ship_metrics_to_log_group(region) as journal:
         SsmAgents(region, monkeypatch)
+        region.gateway.add(rule := EncryptionRule("AES256"))
         where = {"LocationConstraint": COPY_REGION}
         region.client("s3", COPY_REGION).create_bucket(Bucket=COPY_BUCKET, CreateBucketConfiguration=where)
         settings = deep_merge(SETTINGS, STORY_SETTINGS.get(story, {}))
@@ -159,3 +164,4 @@ def test_each_example_does_what_it_promises(story: str, stage: Stage, monkeypatc
                 operator.play(step)
             else:
                 step(operator)
+        region.wait_until(rule.has_cost_no_object, "each refused upload is repeated with its encryption")

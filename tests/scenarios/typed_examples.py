@@ -25,7 +25,7 @@ from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, record_key
 from tests.lab.settings import LONG_TIMEOUTS
 from tests.lab.tls import run_zkboot_ok
 from tests.scenarios import regions
-from tests.scenarios.copies import COPY_BUCKET, COPY_SETTINGS, copy_policy
+from tests.scenarios.copies import COPY_BUCKET, copy_policy
 from zkboot.cli.parser import run_command_line
 from zkboot.migrate import former_server
 from zkboot.remote.request import Request
@@ -171,7 +171,7 @@ def apply_second_stack(operator: Operator) -> None:
     region = operator.zk.region
     where = {"LocationConstraint": SECOND_REGION}
     region.client("s3", SECOND_REGION).create_bucket(Bucket=regions.NEW_BUCKET, CreateBucketConfiguration=where)
-    settings = LONG_TIMEOUTS | {"backup": COPY_SETTINGS}
+    settings = LONG_TIMEOUTS | {"backup": operator.zk.plan.settings["backup"]}
     second = region.group(0, CLUSTER, aws_region=SECOND_REGION, bucket=regions.NEW_BUCKET, settings=settings)
     allow_copies(second)
     (operator.member,) = regions.launched(second, 1).living

@@ -21,6 +21,7 @@ from tests.lab.region import MetadataSource
 from zkboot.aws import credentials, session
 from zkboot.aws.s3_store import S3Store
 from zkboot.errors import StaleState, UnknownFact
+from zkboot.settings.keys import Backup
 
 
 @pytest.fixture(scope="module")
@@ -381,3 +382,62 @@ def test_a_region_that_cannot_be_learned_is_unknown() -> None:
 def test_clients_are_shared_by_who_has_the_same_settings(bench: Bench) -> None:
     other: Any = S3Store(bench.node.settings)
     assert other._s3_client is bench.store._s3_client
+
+
+NEAR_KEY, FAR_KEY = (f"arn:aws:kms:{region}:123456789012:key/backups" for region in ("eu-west-1", "us-west-2"))
+
+
+def store_with(bench: Bench, backup: Backup) -> S3Store:
+    return S3Store(bench.node.settings._replace(backup=backup))
+
+
+@pytest.mark.parametrize(
+    "backup", [Backup(), Backup(sse="AES256"), Backup(sse="aws:kms"), Backup(sse="aws:kms", kms_key=NEAR_KEY)]
+)
+def test_the_record_keeps_the_buckets_key_and_its_readers_unless_a_rule_forbids_that(bench: Bench, backup: Backup) -> None:
+    s3 = bench.node.region.client("s3")
+    default = {"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "aws:kms", "KMSMasterKeyID": "alias/bucket"}}
+    s3.put_bucket_encryption(Bucket=BUCKET, ServerSideEncryptionConfiguration={"Rules": [default]})
+    try:
+        store_with(bench, backup).put(bench.key, b"{}", None)
+        head = s3.head_object(Bucket=BUCKET, Key=bench.key)
+    finally:
+        s3.delete_bucket_encryption(Bucket=BUCKET)
+    assert (head["ServerSideEncryption"], head["SSEKMSKeyId"]) == ("aws:kms", "alias/bucket")
+
+
+@pytest.mark.parametrize(
+    ("backup", "kms_keys"),
+    [
+        (Backup(sse="AES256"), {}),
+        (Backup(sse="aws:kms"), {}),
+        (Backup(sse="aws:kms", kms_key=NEAR_KEY), {BUCKET: NEAR_KEY}),
+        (Backup(sse="aws:kms", kms_key=NEAR_KEY, bucket="other"), {BUCKET: NEAR_KEY}),
+        (Backup(sse="aws:kms", kms_key=FAR_KEY, bucket="other"), {}),
+        (Backup(sse="aws:kms", kms_key="foreign", bucket="other", endpoint="http://store.test"), {}),
+    ],
+)
+def test_a_write_that_must_name_its_encryption_stays_conditional(bench: Bench, backup: Backup, kms_keys: dict[str, str]) -> None:
+    bench.node.region.gateway.add(faults.EncryptionRule(backup.sse, kms_keys))
+    store = store_with(bench, backup)
+    first = store.put(bench.key, b"1", None)
+    store.put(bench.key, b"2", first)
+    for stale in (None, first):
+        with pytest.raises(StaleState):
+            store.put(bench.key, b"3", stale)
+    assert bench.stored() == b"2"
+
+
+def test_no_encryption_is_named_without_the_setting(bench: Bench) -> None:
+    bench.node.region.gateway.add(faults.EncryptionRule("AES256"))
+    before = bench.node.calls("s3:PutObject")
+    with pytest.raises(UnknownFact, match="If uploads must name their encryption"):
+        bench.store.put(bench.key, b"{}", None)
+    assert bench.node.calls("s3:PutObject") == before + 1
+
+
+def test_a_writer_without_the_buckets_key_takes_no_other(bench: Bench) -> None:
+    refusal = "not authorized to perform: kms:GenerateDataKey"
+    bench.node.fault(lambda _, call, __: faults.error_answer(call, "AccessDenied", refusal), "s3:PutObject", times=1)
+    with pytest.raises(UnknownFact, match="needs this permission for the key"):
+        store_with(bench, Backup(sse="AES256")).put(bench.key, b"{}", None)

@@ -17,6 +17,7 @@ from botocore.exceptions import ClientError
 
 from zkboot.aws.session import (
     ClientCache,
+    build_encryption_arguments,
     find_object_in_listing,
     get_error_code,
     get_object_or_none,
@@ -62,9 +63,7 @@ class BackupBucketClient:
         self._uses_content_md5 = bool(backup.endpoint)
         checksum_mode = "when_required" if backup.endpoint else "when_supported"
         self._checksum_arguments = {} if backup.endpoint else {"ChecksumAlgorithm": "CRC32"}
-        self._encryption_arguments: dict[str, str] = {"ServerSideEncryption": backup.sse} if backup.sse else {}
-        if backup.kms_key:
-            self._encryption_arguments["SSEKMSKeyId"] = backup.kms_key
+        self._encryption_arguments = build_encryption_arguments(backup.sse, backup.kms_key)
         aws = settings.aws._replace(endpoint_url=backup.endpoint or settings.aws.endpoint_url)
         config = Config(request_checksum_calculation=checksum_mode, response_checksum_validation=checksum_mode, **client_options)
         self._clients = ClientCache(aws, backup.profile, choose_credentials_file(backup.profile, settings.node.state_dir), config)

@@ -14,7 +14,15 @@ from typing import Any, NamedTuple
 
 from botocore.exceptions import ClientError
 
-from zkboot.aws.session import get_error_code, get_object_or_none, get_shared_clients, parse_response_date, translate_aws_errors
+from zkboot.aws.session import (
+    build_encryption_arguments,
+    get_error_code,
+    get_object_or_none,
+    get_shared_clients,
+    is_denied_by_kms,
+    parse_response_date,
+    translate_aws_errors,
+)
 from zkboot.errors import StaleState, UnknownFact
 from zkboot.settings.loading import Settings
 from zkboot.world import ListingEntry, StoredObject
@@ -38,6 +46,7 @@ class S3Store:
 
     def __init__(self, settings: Settings) -> None:
         self._bucket = settings.aws.bucket
+        self._backup = settings.backup
         self._clients = get_shared_clients(settings.aws)
         self._cached_objects: dict[str, StoredObject] = {}  # reused while a listing shows the same ETag
 
@@ -58,9 +67,7 @@ class S3Store:
     def put(self, key: str, body: bytes, if_match: str | None) -> str:
         condition = {"IfNoneMatch": "*"} if if_match is None else {"IfMatch": if_match}
         with translate_aws_errors("s3:PutObject", self._format_s3_url(key)):
-            put = partial(
-                self._s3_client.put_object, Bucket=self._bucket, Key=key, Body=body, ContentType="application/json", **condition
-            )
+            put = partial(self._put_object, Bucket=self._bucket, Key=key, Body=body, ContentType="application/json", **condition)
             try:
                 return str(_retry_on("ConditionalRequestConflict", CONFLICT_BACKOFF_SECONDS, put)["ETag"])
             except ClientError as error:
@@ -122,6 +129,27 @@ class S3Store:
             with suppress(ssm.exceptions.ParameterNotFound):
                 ssm.delete_parameter(Name=name)
         self._wait_until_shown(name, lambda shown: shown is None)
+
+    def _put_object(self, **arguments: object) -> Any:
+        """Write with the bucket's default encryption. If S3 refuses that, name the encryption of the backups.
+
+        The default comes first, because another key changes who can read the cluster record: a viewer may be shut out of the
+        backups' key, and AES256 would replace the bucket's own key.
+        """
+        try:
+            return self._s3_client.put_object(**arguments)
+        except ClientError as error:
+            if not self._backup.sse or get_error_code(error) != "AccessDenied" or is_denied_by_kms(error):
+                raise
+        return self._s3_client.put_object(**arguments, **build_encryption_arguments(self._backup.sse, self._choose_kms_key()))
+
+    def _choose_kms_key(self) -> str:
+        """Return the backups' key, or "" for the AWS managed key if the backups' key is in another region or outside AWS."""
+        key = self._backup.kms_key
+        if self._backup.bucket in ("", self._bucket):
+            return key
+        is_usable = f":kms:{self._s3_client.meta.region_name}:" in key if key.startswith("arn:") else not self._backup.endpoint
+        return key if is_usable else ""
 
     def _read_parameter_until_confirmed(self, name: str) -> _Parameter | None:
         """Return the first answer that SSM gives twice in a row. Raises `UnknownFact`."""

@@ -22,7 +22,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 from botocore.parsers import ResponseParserError
 
 from zkboot import __version__
-from zkboot.aws import credentials, operator_mode, proxy
+from zkboot.aws import address_families, credentials, operator_mode, proxy
 from zkboot.aws.imds import ImdsClient
 from zkboot.aws.operator_mode import SIGNED_OUT_ERRORS
 from zkboot.errors import AccessDenied, UnknownFact
@@ -48,7 +48,7 @@ AUTHENTICATION_ERROR_CODES = {
     "UnrecognizedClientException",
 }
 THROTTLING_CODES = {"RequestLimitExceeded", "SlowDown", "TooManyRequestsException", "Throttling", "ThrottlingException"}
-
+ENCRYPTION_RULE_DOCS_LINK = "docs/company.md#uploads-must-name-their-encryption"
 
 MISSING_CREDENTIALS_ERRORS = (
     boto.NoCredentialsError,
@@ -106,6 +106,7 @@ def _get_shared_model_loader() -> Any:
 def _create_session(aws: Aws, profile: str, credentials_file: str) -> boto3.session.Session:
     botocore_session = botocore.session.get_session()
     region = aws.region or ImdsClient(aws.metadata_endpoint).read_region()
+    address_families.use_both_families()
     proxy.add_to_no_proxy(aws.metadata_endpoint)
     botocore_session.register_component("data_loader", _get_shared_model_loader())
     botocore_session.set_config_variable("ec2_metadata_service_endpoint", aws.metadata_endpoint)
@@ -180,6 +181,9 @@ def _build_error_with_advice(problem: str, error: Exception, action: str) -> Unk
         )
     code = get_error_code(error)
     error_class = AccessDenied if code in ACCESS_DENIED_CODES else UnknownFact
+    if code in ACCESS_DENIED_CODES and "explicit deny" in _describe_client_error(error):
+        denial = AccessDenied(problem, _advise_on_explicit_deny(error, action))
+        return operator_mode.mark_as_usage_error(denial) if operator_mode.is_active() else denial
     if not operator_mode.is_active():
         return error_class(problem, _advise_on_client_error(error, action, "zkboot asks again"))
     if code in operator_mode.ADVICE_BY_ERROR_CODE:
@@ -241,6 +245,11 @@ def find_object_in_listing(s3: Any, bucket: str, key: str) -> Any:
         return next((entry for entry in entries if entry["Key"] == key), None)
 
 
+def build_encryption_arguments(sse: str, kms_key: str) -> dict[str, str]:
+    """Return the arguments by which an upload to S3 names its encryption. Without them, the bucket's default applies."""
+    return {name: value for name, value in (("ServerSideEncryption", sse), ("SSEKMSKeyId", kms_key)) if value}
+
+
 def get_http_status(error: ClientError) -> int:
     return int(error.response.get("ResponseMetadata", {}).get("HTTPStatusCode", 0))
 
@@ -259,6 +268,18 @@ def _describe_client_error(error: ClientError) -> str:
     return f"{get_error_code(error) or get_http_status(error)}" + (f": {message.rstrip('.')}" if message else "")
 
 
+def is_denied_by_kms(error: ClientError) -> bool:
+    """Whether the caller may not use the KMS key that the call needs."""
+    return get_error_code(error) in ACCESS_DENIED_CODES and "kms:" in _describe_client_error(error)
+
+
+def _advise_on_explicit_deny(error: ClientError, action: str) -> str:
+    advice = "no permission overrides an explicit deny, so ask that policy's owner"
+    if action == "s3:PutObject" and not is_denied_by_kms(error):
+        return f"{advice}. If uploads must name their encryption, see {ENCRYPTION_RULE_DOCS_LINK}"
+    return advice
+
+
 def _advise_on_client_error(error: ClientError, action: str, retry_advice: str) -> str:
     code = get_error_code(error)
     status = get_http_status(error)
@@ -266,7 +287,7 @@ def _advise_on_client_error(error: ClientError, action: str, retry_advice: str) 
         return (
             "a lifecycle rule has moved the object to cold storage: restore it (aws s3api restore-object), and delete that rule"
         )
-    if code in ACCESS_DENIED_CODES and "kms:" in _describe_client_error(error):
+    if is_denied_by_kms(error):
         return "the instance role needs this permission for the key, in its own policies and in the key's policy"
     if code in ACCESS_DENIED_CODES or (status == 403 and code not in AUTHENTICATION_ERROR_CODES):
         return f"the instance role needs the permission {action}{EXTRA_PERMISSION_HINTS.get(action, '')}"
@@ -285,6 +306,8 @@ def _advise_on_client_error(error: ClientError, action: str, retry_advice: str) 
 
 EXTRA_PERMISSION_HINTS = {
     "s3:GetObject": ", and s3:ListBucket for the bucket: without it, S3 also answers so if the object does not exist",
+    # S3 names an explicit deny only to callers in the bucket's own account or organization.
+    "s3:PutObject": f", unless a policy denies the upload: see {ENCRYPTION_RULE_DOCS_LINK}",
     "ssm:GetParameter": ", and kms:Decrypt if the parameter is encrypted with your own key",
 }
 

@@ -11,6 +11,10 @@ NOISE_PATTERN = re.compile(
 )
 AWS_CALL_REGEX = r"(?P<action>\b(?P<service>[a-z0-9]+):[A-Z]\w+) on (?P<resource>[^;]+?): "
 CAUSE_BY_PATTERN = {
+    # Images up to 0.14.0 blame the instance role for an explicit deny. Their advice is left out.
+    AWS_CALL_REGEX + r"[^;]*(?P<deny>an explicit deny( in an? [\w -]+)?)[^;]*(?P<advice>; no permission overrides[^;)]+|)": (
+        "{deny} refuses {action} ({resource}){advice}"
+    ),
     AWS_CALL_REGEX + r"[^;]*; the instance role needs the permission (?P<permissions>[^;)]+?)(: |[;)]|$)": (
         "the instance role needs the permission {permissions} ({resource})"
     ),

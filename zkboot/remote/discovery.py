@@ -23,6 +23,7 @@ SETTINGS_TAKEN_FROM_STACK = (
     *("aws.bucket", "aws.log_group", "zookeeper.tls", "zookeeper.jute_maxbuffer"),
     *("timing.recover_interval", "timing.start_limit"),
     *(f"backup.{key}" for key in ("bucket", "prefix", "endpoint", "stream", "copy_bucket", "copy_region", "copy_endpoint")),
+    *("backup.sse", "backup.kms_key", "backup.copy_kms_key"),
 )
 SETTINGS_IN_USER_DATA_PATTERN = re.compile(r"path: /etc/zkboot/zkboot\.toml\n(?: {4}.*\n)*? {4}content: (\S+)")
 

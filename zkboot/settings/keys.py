@@ -334,7 +334,8 @@ class Backup(NamedTuple):
     sse: Annotated[
         str,
         Rule(
-            'the server-side encryption of the backups: AES256 or aws:kms; "" means the bucket\'s default encryption',
+            "the server-side encryption of the backups, and of other uploads if a policy demands it: AES256 or aws:kms;"
+            ' "" means the bucket\'s default encryption',
             form=SSE_ALGORITHM,
         ),
     ] = ""

@@ -5,7 +5,7 @@ from botocore.exceptions import ClientError, ConnectTimeoutError
 
 from zkboot.aws import operator_mode
 from zkboot.aws.session import translate_aws_errors
-from zkboot.errors import UnknownFact
+from zkboot.errors import AccessDenied, UnknownFact
 from zkboot.remote.causes import summarize_cause
 
 DENIED = ClientError({"Error": {"Code": "AccessDenied", "Message": f"User: arn:aws:sts::{'1' * 300} is not authorized"}}, "")
@@ -32,3 +32,20 @@ def test_a_failed_call_has_one_short_cause_in_every_message(action, error, begin
 def test_a_long_message_keeps_the_cause_in_its_middle():
     message = f"its server has ended: {'a warning | ' * 20}No space left on device{' | a warning' * 20}"
     assert summarize_cause(message) == message
+
+
+@pytest.mark.parametrize("is_operator", [False, True])
+@pytest.mark.parametrize("action", ["s3:PutObject", "ssm:GetParameter"])
+@pytest.mark.parametrize("policy", ["a resource-based policy", "a service control policy: arn:aws:organizations::1:policy/p-1"])
+def test_an_explicit_deny_is_not_blamed_on_a_missing_permission(policy, action, is_operator, monkeypatch):
+    monkeypatch.setattr(operator_mode, "is_active", lambda: is_operator)
+    refusal = f'User: ann is not authorized to perform: {action} on resource: "arn:aws:x" with an explicit deny in {policy}'
+    with pytest.raises(AccessDenied) as failure, translate_aws_errors(action, "s3://bucket/key"):
+        raise ClientError({"Error": {"Code": "AccessDenied", "Message": refusal}}, "")
+    error = failure.value
+    assert "need" not in error.next_step and error.is_permanent == is_operator
+    assert ("encryption" in error.next_step) == (action == "s3:PutObject")
+    cause = f"an explicit deny in {policy.partition(':')[0]} refuses {action} (s3://bucket/key)"
+    assert {summarize_cause(message.format(error)) for message in MESSAGES} == {f"{cause}; {error.next_step}"}
+    of_an_older_member = f"{error.problem}; the instance role needs the permission {action}"
+    assert summarize_cause(of_an_older_member) == cause

@@ -1,0 +1,30 @@
+"""Calls to AWS from subnets that drop IPv6 or IPv4, with the real resolver and the real kernel."""
+
+import os
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.lab.isolation import is_isolated
+from tests.lab.programs import ROOT, run_program
+
+
+@pytest.mark.skipif(not is_isolated(), reason="SKIPPED, NOT PROVED: this user may not make a network namespace")
+def test_a_call_waits_for_no_family_that_the_network_drops(tmp_path: Path) -> None:
+    variables = {"PATH": os.environ["PATH"], "HOME": str(tmp_path), "RESOLV_MULTI": "on", "AWS_EC2_METADATA_DISABLED": "true"}
+    variables |= {"AWS_ACCESS_KEY_ID": "lab", "AWS_SECRET_ACCESS_KEY": "lab"}
+    program = (sys.executable, "-m", "tests.servers.subnets", tmp_path)
+    done = run_program("timeout", "90", "unshare", "--map-root-user", *program, cwd=ROOT, env=variables)
+    assert done.stdout.splitlines() == [
+        "IPv4 only: IPv4",
+        "both pass: IPv6",
+        "IPv4 is dropped: IPv6",
+        "IPv6 only: IPv6",
+        "IPv6 only, with link-local IPv4: IPv6",
+        "only the last address passes: IPv4",
+        "both are dropped: timed out",
+        "no route: Network is unreachable",
+        "IPv6 is dropped: IPv4",
+        "IPv4 is preferred and dropped: IPv6",
+    ]
