@@ -1,11 +1,13 @@
 """Both readers of transactions, the quick one for blocks and the thorough one for records, tell what each transaction does."""
 
+import io
+
 import pytest
 
 from tests.unit import jute
 from tests.unit.jute import Transaction
 from zkboot.errors import DamagedData
-from zkboot.zookeeper.file_formats import log_blocks, transactions
+from zkboot.zookeeper.file_formats import data_files, log_blocks, transactions
 from zkboot.zookeeper.file_formats.data_files import CLOSE_SESSION, CREATE_SESSION
 from zkboot.zookeeper.file_formats.transactions import (
     CONTAINER_OWNER,
@@ -45,6 +47,15 @@ def test_both_readers_tell_a_change(change: Transaction, step: tuple, owner: int
     assert [(change.path, change.owner) for change in effect.changes] == [(path, owner)] * times
     assert list(effect.created_and_deleted_paths) == ([] if kind == SET_DATA else [(path, kind == CREATE)] * times)
     assert effect.digest == (2, 99)
+
+
+@pytest.mark.parametrize("chunk_bytes", [1, 7, 4096])
+def test_all_records_of_a_log_are_read_but_not_its_preallocated_rest(chunk_bytes: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(data_files, "CHUNK_BYTES", chunk_bytes)
+    records = block_of(*[jute.set_data("/zeros", bytes(100))] * 3).raw_records
+    log = io.BytesIO(b"ZKLG\0\0\0\2" + bytes(8) + records + bytes(1 << 20))
+    assert b"".join(block.raw_records for block in log_blocks.read_blocks(log, "log.1", 1 << 20)) == records
+    assert log.tell() < 8192
 
 
 def test_a_refused_multi_changes_nothing() -> None:

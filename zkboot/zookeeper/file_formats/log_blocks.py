@@ -205,6 +205,8 @@ def read_blocks(file: BinaryIO, path: str, max_record_bytes: int) -> Iterator[Lo
         parsed, end = parse_blocks(data, 0)
         yield from parsed
         unparsed = data[end:]
+        if unparsed.startswith(bytes(PAYLOAD_OFFSET)):  # no record begins with these zeros: the rest is preallocated
+            break
 
 
 def read_blocks_after(snapshot_zxid: int, log_folder: str, max_record_bytes: int) -> Iterator[tuple[LogBlock, str]]:
