@@ -33,19 +33,24 @@ def init_socket_address(init: int) -> str:
 
 
 def preload() -> None:
-    """Import zkboot's modules, and load AWS's descriptions of the services that a cycle calls."""
+    """Import zkboot's modules, build its parser, and load AWS's descriptions of the services that a cycle calls."""
     import pkgutil
 
     import boto3.session
     import botocore.session
 
     import zkboot
+    from tests.lab.library_caches import add_caches_to_botocore
 
+    add_caches_to_botocore()
     own = (module.name for module in pkgutil.walk_packages(zkboot.__path__, "zkboot.") if ".legacy" not in module.name)
     for module in (*PRELOADED_MODULES, *own):
         import_module(module)
     from zkboot.aws.session import _get_shared_model_loader
+    from zkboot.cli import parser
 
+    built_parser = parser._build_parser()
+    parser._build_parser = lambda: built_parser
     core = botocore.session.get_session()
     core.register_component("data_loader", _get_shared_model_loader())
     for service, paged in PRELOADED_SERVICES.items():

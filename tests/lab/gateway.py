@@ -16,6 +16,7 @@ from werkzeug.serving import make_server
 from tests.lab import deploying, iam, monitoring
 from tests.lab.errors import LabError
 from tests.lab.faults import ConnectionDropped, Fault, HttpResponse, error_answer, is_conditional
+from tests.lab.library_caches import add_caches_to_moto
 
 CONTROL_PATH = "/_lab/"  # the commands of `python -m tests.lab`, at the same address as AWS
 
@@ -27,6 +28,7 @@ class Moto(DomainDispatcherApplication):
 
     def __init__(self) -> None:
         super().__init__(create_backend_app)
+        add_caches_to_moto()
         self.get_backend_for_host = cache(self.get_backend_for_host)
 
 

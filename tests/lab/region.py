@@ -69,6 +69,7 @@ class Region:
         self._instances: dict[str, Instance] = {}
         self.story: list[tuple[float, str]] = []  # (seconds since the beginning, sentence)
         self._imds: dict[str, MetadataService] = {}
+        self._clients: dict[tuple[str, str, str], Any] = {}
         self.began = time.time()
         self._began = time.monotonic()
         self._stack = ExitStack()
@@ -412,13 +413,15 @@ class Region:
         """Return a boto3 client with the credentials of the region's own administrator, or with OTHER_ADMIN_KEY."""
         import boto3
 
-        return boto3.client(
-            service,
-            region_name=aws_region,
-            endpoint_url=self.endpoint,
-            aws_access_key_id=key,
-            aws_secret_access_key=ADMIN_SECRET,
-        )
+        if (service, aws_region, key) not in self._clients:
+            self._clients[service, aws_region, key] = boto3.client(
+                service,
+                region_name=aws_region,
+                endpoint_url=self.endpoint,
+                aws_access_key_id=key,
+                aws_secret_access_key=ADMIN_SECRET,
+            )
+        return self._clients[service, aws_region, key]
 
     def objects(self, prefix: str = "", bucket: str = BUCKET) -> dict[str, bytes]:
         """Return the bucket's present objects by key."""

@@ -24,7 +24,9 @@ def full_region(golden: Image) -> Iterator[FullRegion]:
 @pytest.fixture(scope="package")
 def ensemble(full_region: FullRegion) -> Group:
     # test_boot_log_booted.py reads each line of their boots, so a busy machine must not drop a follower or restart a server.
-    group = full_region.group(3, settings=deep_merge(LONG_TIMEOUTS, {"zookeeper": {"metrics_port": 700}}))
+    # These servers end before the optimizing compiler pays. Those of the tutorial's test run with it.
+    zookeeper = {"metrics_port": 700, "jvm_flags": ["-XX:TieredStopAtLevel=1"]}
+    group = full_region.group(3, settings=deep_merge(LONG_TIMEOUTS, {"zookeeper": zookeeper}))
     group.wait_serving(3, FRESH)
     group.wait_until(lambda: all(machine.said("finished at") for machine in group.living), "cloud-init has ended", FRESH)
     return group

@@ -2,6 +2,7 @@
 
 import ast
 from collections.abc import Iterator
+from functools import cache
 from pathlib import Path
 
 from tests.lab.machines import CHECKOUT
@@ -15,6 +16,7 @@ class Nameless(AssertionError):
     """The source does not show the name of a step. Write the name there, or add the function to NAMED_BY_CALLER."""
 
 
+@cache
 def steps_in_code() -> frozenset[str]:
     """Return the name of every step in zkboot. Raises Nameless."""
     files = (CHECKOUT / "zkboot").rglob("*.py")
