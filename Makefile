@@ -82,20 +82,24 @@ aws-clean: venv ## Show what make aws-check has left in your AWS account, and re
 	@$(call not_in_lab,lab-down)
 	@$(RUN) tests.tools.aws_check --clean $(if $(call on,YES),--yes)
 
-# Three tests at a time, because many tests wait for servers. CONTRIBUTING.md says what each target runs.
-PYTEST = $(RUN) pytest tests -n 3 --no-loadscope-reorder
+# CONTRIBUTING.md says what each target runs. tests/conftest.py chooses the number of workers.
+PYTEST = $(RUN) pytest -n auto --no-loadscope-reorder
+# If ARGS selects tests by name or by marker, `make test` looks for them in all suites.
+SELECTS = $(filter -k% -m%,$(ARGS))
+CORE_TESTS = $(shell grep '^tests/' tests/core.txt)
 
 .PHONY: test
-test: lint zookeeper ## Lint, then run the quick tests (minutes); pytest gets ARGS: "-k NAME" selects tests, "-n 0" runs one at a time
-	@$(PYTEST) -m "not slow and not long" $(ARGS)
+test: lint zookeeper ## Lint, then run the core tests (five minutes); pytest gets ARGS: "-k NAME" selects from all suites, "-n 0" runs one at a time
+	@$(PYTEST) $(if $(SELECTS),tests --suite-times,$(CORE_TESTS)) -m "not slow and not long" $(ARGS)
+	@$(if $(SELECTS),,echo 'These were the core tests. `make test-all` also runs the rest, as CI does (root, about an hour).')
 
 .PHONY: test-slow
-test-slow: venv zookeeper site ## Run the tests that `make test` leaves out: the booted image (root, Linux), crashes, longer stories
-	@$(PYTEST) -m "slow and not long" $(ARGS)
+test-slow: venv zookeeper site ## Run only the slow tests: the booted image (root, Linux), crashes, longer scenarios
+	@$(PYTEST) tests --suite-times -m "slow and not long" $(ARGS)
 
 .PHONY: test-all
-test-all: lint zookeeper site ## Run the quick and the slow tests, as CI does
-	@$(PYTEST) -m "not long" $(ARGS)
+test-all: lint zookeeper site ## Run all tests that CI runs
+	@$(PYTEST) tests --suite-times -m "not long" $(ARGS)
 
 .PHONY: test-long
 test-long: venv zookeeper ## Run the long tests, and store no result; ARGS="-k NAME" selects some (all take hours)

@@ -1,9 +1,10 @@
-"""The order of the tests, and which tests one worker takes, if several workers share them (`pytest -n 3`).
+"""The order of the tests, and which tests one worker takes, if several workers share them (`pytest -n auto`).
 
-It also prints a failure when it happens, and the time of each suite at the end of the run. In CI it lets a skipped test fail.
+It also prints a failure when it happens, and the reasons for skips at the end of the run. In CI it lets a skipped test fail.
 """
 
 import gc
+import os
 from collections import Counter
 from pathlib import Path
 from typing import Any
@@ -27,6 +28,7 @@ TOGETHER = (
     "tests/image",
     "tests/runs/crash",
 )
+MAX_WORKERS = 9  # each worker needs up to 2 GiB for its servers, and further workers would only wait for the longest folder
 
 
 def scope(nodeid: str) -> str:
@@ -45,6 +47,7 @@ def pytest_collection() -> Any:
     finally:
         gc.collect()
         gc.freeze()
+        gc.set_threshold(50_000)  # by default it runs after 700 new objects, and parsing one file makes thousands
         gc.enable()
 
 
@@ -75,14 +78,23 @@ def pytest_xdist_make_scheduler(config: Any, log: Any) -> ByWhatIsShared:
     return ByWhatIsShared(config, log)
 
 
-def pytest_sessionstart() -> None:
-    from tests.lab.isolation import clear_aws_environment  # only here, so that pytest can rewrite the lab's assertions
+def pytest_xdist_auto_num_workers() -> int:
+    """Return one worker more than there are cores, because a test sometimes waits for its servers."""
+    return min(len(os.sched_getaffinity(0)) + 1, MAX_WORKERS)
 
+
+def pytest_sessionstart() -> None:
+    # These are imported only here, so that pytest can rewrite the lab's assertions.
+    from tests.lab.isolation import clear_aws_environment
+    from tests.lab.library_caches import add_caches_to_botocore
+
+    add_caches_to_botocore()
     clear_aws_environment()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--allowed-skips", type=Path, metavar="FILE", help="a skipped test fails, unless FILE lists its reason")
+    parser.addoption("--suite-times", action="store_true", help="print the time of each suite at the end")
 
 
 def refuse_skip(report: Any, config: pytest.Config) -> None:
@@ -92,6 +104,14 @@ def refuse_skip(report: Any, config: pytest.Config) -> None:
         reason = report.longrepr[2]
         if not any(line in reason for line in file.read_text().splitlines() if line.strip() and not line.startswith("#")):
             report.outcome, report.longrepr = "failed", f"{reason}\n{file} does not allow this skip"
+
+
+def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
+    """Print each reason for a skip once. pytest's own summary repeats it for each test."""
+    skipped = terminalreporter.stats.get("skipped", ())
+    reasons = Counter(report.longrepr[2].removeprefix("Skipped: ").removeprefix("SKIPPED, NOT PROVED: ") for report in skipped)
+    for reason, count in reasons.most_common():
+        terminalreporter.write_line(f"Skipped {count} {'test' if count == 1 else 'tests'}: {reason}", yellow=True)
 
 
 @pytest.hookimpl(wrapper=True)
@@ -154,4 +174,5 @@ def pytest_configure(config: pytest.Config) -> None:
     terminal = config.pluginmanager.get_plugin("terminalreporter")
     if terminal is not None and not hasattr(config, "workerinput"):
         config.pluginmanager.register(ToldAtOnce(terminal))
-        config.pluginmanager.register(SuiteTimes())
+        if config.getoption("suite_times"):
+            config.pluginmanager.register(SuiteTimes())

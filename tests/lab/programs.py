@@ -14,7 +14,7 @@ def require_program(program: str) -> str:
     """Return the program's path. If it is not on the PATH, skip the test and name the program."""
     path = shutil.which(program)
     if path is None:
-        pytest.skip(f"{program} is not on the PATH: what it would check is NOT checked here")
+        pytest.skip(f"the program {program} is not on the PATH")
     return path
 
 

@@ -20,6 +20,7 @@ from tests.lab.survivors import (
     wait_for_replacements,
     wait_for_reseed_summary,
 )
+from zkboot.errors import EXIT_DONE
 
 
 def leader_killed(zk: Group) -> None:
@@ -138,3 +139,22 @@ def a_majority_is_terminated(zk: Group) -> None:
     reseed = wait_for_reseed_summary(survivor, zk.region)
     assert reseed.others.keys() == {machine.instance_id for machine in gone}, "the sentence names who is lost"
     assert all(how.startswith("is terminated, last reported 0x") for how in reseed.others.values()), reseed
+
+
+def all_are_terminated(zk: Group) -> None:
+    """Terminate all instances at once, and expect a lossless restore.
+
+    This depends on the order of the image's units: the server stops, the log tail is uploaded, and then the volume is unmounted.
+    """
+    generation = read_cluster_record(zk)["generation"]
+    zk.wait_until(lambda: zk.leader().zkboot("backup").returncode == EXIT_DONE, "a backup is made")
+    with assert_no_write_lost(zk) as ledger:
+        ledger.wait_writing()
+        for machine in zk.living:
+            zk.region.terminate(machine)
+        zk.wait_until(
+            lambda: read_cluster_record(zk)["generation"] > generation, "the next generation begins", LONG_TIMEOUT_SECONDS
+        )
+        zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
+    assert_generation_created(zk, generation + 1)
+    assert zk.machines[read_cluster_record(zk)["seed"]].said("nothing was lost")

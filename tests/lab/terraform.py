@@ -88,7 +88,7 @@ class NoTerraform(Exception):
 def copy_and_init_module(root: Path, folder: str = ".") -> Stack:
     """Make a copy in `root` into which Terraform may write, and initialise it in `folder`. The checkout stays unchanged."""
     if not shutil.which("terraform"):
-        raise NoTerraform("NO TERRAFORM: install it to have the stack tested")
+        raise NoTerraform("the program terraform is not on the PATH")
     for name in MODULE_FOLDERS:
         shutil.copytree(CHECKOUT / name, root / name, ignore=shutil.ignore_patterns(".terraform*", "*.tfstate*", "*.tfvars"))
     stack = Stack(root / "terraform" / folder, terraform_environment())

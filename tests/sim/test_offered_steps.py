@@ -12,7 +12,7 @@ from tests.lab.sim.printed_steps import Step, parse_steps
 from tests.sim.shared import leader_last
 from zkboot.loop import pause
 
-pytestmark = pytest.mark.slow  # the random schedules of `make test` have the same judges
+pytestmark = pytest.mark.slow  # the random schedules have the same judges
 
 LONG_SECONDS = 150.0
 

@@ -12,7 +12,7 @@ from zkboot.operator import rolling_restart
 from zkboot.remote import current_metrics
 from zkboot.world import DnsRecords
 
-pytestmark = pytest.mark.slow  # the random schedules of `make test` have the same judges
+pytestmark = pytest.mark.slow  # the random schedules have the same judges
 
 
 def lose_two_hosts(directed: Director) -> tuple[StatusJudge, list[str]]:

@@ -25,6 +25,7 @@ from tests.lab import deploying
 from tests.lab.corrections import apply_moto_corrections
 from tests.lab.gateway import CONTROL_PATH, Gateway
 from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET
+from tests.lab.programs import require_program
 from tests.lab.terraform import CHECKOUT, MODULE_FOLDERS, REATTACH_VARIABLE, Stack
 
 REGION = "us-west-2"  # it has four zones
@@ -114,8 +115,7 @@ class Account:
 @contextmanager
 def open_account(folder: Path, program: str, stack: Stack, policies: Sequence[Path] = POLICIES) -> Iterator[Account]:
     """Yield a new account. Skips the test without the program."""
-    if not shutil.which(program):
-        pytest.skip(f"NO {program.upper()}: install it to have the stack tested with it")
+    require_program(program)
     command, environment = [sys.executable, "-m", __name__], {**os.environ, "MOTO_EC2_LOAD_DEFAULT_AMIS": "false"}
     with subprocess.Popen(command, cwd=CHECKOUT, env=environment, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as server:
         assert server.stdout

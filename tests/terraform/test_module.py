@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.lab.programs import require_program
 from tests.lab.terraform import (
     EXAMPLES,
     MODULE_DIR,
@@ -25,9 +26,7 @@ BESIDE = [path for path in EXAMPLES if path.name != "pipeline"]  # test_pipeline
 
 
 def test_every_file_is_formatted() -> None:
-    if not shutil.which("terraform"):
-        pytest.skip("NO TERRAFORM: install it to have the stack tested")
-    command = ["terraform", "fmt", "-check", "-recursive", "-diff", str(MODULE_DIR)]
+    command = [require_program("terraform"), "fmt", "-check", "-recursive", "-diff", str(MODULE_DIR)]
     done = subprocess.run(command, check=False, capture_output=True, text=True)
     assert (done.returncode, done.stdout) == (0, "")
 

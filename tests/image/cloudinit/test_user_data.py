@@ -22,7 +22,7 @@ def rendered(tmp_path_factory: pytest.TempPathFactory) -> Any:
     """The template, rendered by the real Terraform."""
     terraform = shutil.which("terraform")
     if terraform is None:
-        pytest.skip("SKIPPED, NOT PROVED: terraform is not on this machine, so its rendering of the user data is not compared")
+        pytest.skip("the program terraform is not on the PATH")
     folder = tmp_path_factory.mktemp("terraform")
 
     def render(settings: dict[str, Any]) -> str:

@@ -5,8 +5,6 @@ from typing import NamedTuple
 
 from tests.lab import shared_scenarios
 from tests.lab.group import Group
-from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, assert_generation_created, assert_no_write_lost, read_cluster_record
-from zkboot.errors import EXIT_DONE
 
 
 class Scenario(NamedTuple):
@@ -15,25 +13,6 @@ class Scenario(NamedTuple):
     name: str
     title: str
     tell: Callable[[Group], None]
-
-
-def all_are_terminated(zk: Group) -> None:
-    """Terminate all instances at once, and expect a lossless restore.
-
-    This depends on the order of the image's units: the server stops, the log tail is uploaded, and then the volume is unmounted.
-    """
-    generation = read_cluster_record(zk)["generation"]
-    zk.wait_until(lambda: zk.leader().zkboot("backup").returncode == EXIT_DONE, "a backup is made")
-    with assert_no_write_lost(zk) as ledger:
-        ledger.wait_writing()
-        for machine in zk.living:
-            zk.region.terminate(machine)
-        zk.wait_until(
-            lambda: read_cluster_record(zk)["generation"] > generation, "the next generation begins", LONG_TIMEOUT_SECONDS
-        )
-        zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
-    assert_generation_created(zk, generation + 1)
-    assert zk.machines[read_cluster_record(zk)["seed"]].said("nothing was lost")
 
 
 SCENARIOS = (
@@ -52,5 +31,5 @@ SCENARIOS = (
         shared_scenarios.three_to_five_and_two_of_five_terminated_at_once_and_back_to_three,
     ),
     Scenario("majority", "A majority is terminated at once", shared_scenarios.a_majority_is_terminated),
-    Scenario("all", "All instances are terminated at once", all_are_terminated),
+    Scenario("all", "All instances are terminated at once", shared_scenarios.all_are_terminated),
 )

@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from tests.lab import shared_scenarios
 from tests.lab.backups import TARBALL_SUFFIX, newest_backup_name
 from tests.lab.group import Group
 from tests.lab.machines import Machine
@@ -23,6 +24,10 @@ from tests.lab.survivors import create_reported_ensemble, list_ledger_znodes
 from tests.tools.apps.lab import applications_stay_correct
 
 SLOW_MIB = 12  # a slow bucket sends an eighth of a MiB a second
+
+
+def test_all_instances_are_terminated_and_no_write_is_lost(zk: Group) -> None:
+    shared_scenarios.all_are_terminated(zk)
 
 
 @pytest.mark.parametrize("loss", [pytest.param("disks", marks=pytest.mark.long), "machines"])

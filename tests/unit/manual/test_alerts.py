@@ -14,7 +14,7 @@ from tests.lab.manual import read_section
 ALERTS = Path(__file__).parents[3] / "docs/alerts.yml"
 
 
-@pytest.mark.skipif(not shutil.which("promtool"), reason="NO PROMTOOL: install Prometheus to have the alerts tested")
+@pytest.mark.skipif(not shutil.which("promtool"), reason="the program promtool, which comes with Prometheus, is not on the PATH")
 def test_no_quorum_fires_for_a_cluster_that_vanishes_while_another_serves(tmp_path):
     minutes = {"serving": "1+0x30", "electing": "1+0x10 0+0x19", "vanished": "1+0x10 stale"}
     firing = [{"labels": f'{{cluster="{name}"}}', "value": 1} for name in ("electing", "vanished")]

@@ -58,6 +58,26 @@ def test_values_arrive_as_they_were_typed() -> None:
     assert {f"--tags={tags}", f"--packer={arguments}"} <= set(words)
 
 
+def list_test_paths(arguments: str) -> list[str]:
+    (command,) = (line for line in planned("test", f"ARGS={arguments}").stdout.splitlines() if " -m pytest " in line)
+    return [word for word in shlex.split(command) if word.startswith("tests")]
+
+
+def test_ci_and_a_search_by_name_look_into_all_suites() -> None:
+    (of_ci,) = re.findall(r'(?m)^make test ARGS="(.*)"$', (ROOT / ".ci/run").read_text())
+    assert list_test_paths(of_ci) == list_test_paths("-n 0 -k restore") == ["tests"]
+
+
+def test_make_test_runs_each_scenario_that_its_list_names() -> None:
+    """CI does not read the list, so it would not notice a scenario that was renamed, or marked as slow."""
+    scenarios = [path for path in list_test_paths("") if "::" in path]
+    found = run_program(
+        sys.executable, "-m", "pytest", "--collect-only", "-q", "-m", "not slow and not long", *scenarios, cwd=ROOT
+    )
+    assert scenarios and found.returncode == 0, found.stdout
+    assert [scenario for scenario in scenarios if scenario not in found.stdout] == []
+
+
 @pytest.fixture
 def mac(tmp_path: Path) -> dict[str, str]:
     """An environment with only tools that macOS has. Like BSD's, they refuse long options."""

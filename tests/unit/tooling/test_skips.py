@@ -1,4 +1,4 @@
-"""CI accepts only the skips that .ci/skips lists."""
+"""A run gives each reason for a skip once, and CI accepts only the skips that .ci/skips lists."""
 
 import subprocess
 import sys
@@ -11,6 +11,9 @@ import pytest
 
 def test_listed():
     pytest.skip("SKIPPED, NOT PROVED: no zebra")
+
+def test_listed_too():
+    pytest.skip("no zebra")
 
 def test_called():
     pytest.skip("no lion")
@@ -25,9 +28,11 @@ def test_in_ci_only_a_listed_skip_passes(tmp_path: Path) -> None:
     (tmp_path / "test_some.py").write_text(SKIPPING)
     (tmp_path / "skips").write_text("# no lion\n\nno zebra\n")
 
-    def outcome(*options: str) -> str:
+    def outcome(*options: str) -> list[str]:
         command = [sys.executable, "-m", "pytest", "-q", "-p", "tests.conftest", *options, tmp_path / "test_some.py"]
-        return subprocess.run(command, cwd=CHECKOUT, capture_output=True, text=True, check=False).stdout.splitlines()[-1]
+        return subprocess.run(command, cwd=CHECKOUT, capture_output=True, text=True, check=False).stdout.splitlines()
 
-    assert outcome().startswith("3 skipped")
-    assert outcome(f"--allowed-skips={tmp_path}/skips").startswith("1 failed, 1 skipped, 1 error")
+    *_, zebra, lion, tiger, total = outcome()
+    assert (zebra, lion, tiger) == ("Skipped 2 tests: no zebra", "Skipped 1 test: no lion", "Skipped 1 test: no tiger")
+    assert total.startswith("4 skipped")
+    assert outcome(f"--allowed-skips={tmp_path}/skips")[-1].startswith("1 failed, 2 skipped, 1 error")
