@@ -33,7 +33,7 @@ def test_only_a_first_boot_that_ended_before_the_sync_is_repeated(synced: bool, 
     """`make vm ONLY=button` plays both with real power cuts."""
 
     def before(unit: str) -> None:
-        (script,) = re.findall(r"/bin/sh -ec '(.*)'", (PACKER / f"files/{unit}.conf").read_text())
+        (script,) = re.findall(r"(?m)^ExecStartPre=-/bin/sh -ec '(.*)'$", (PACKER / f"files/{unit}.conf").read_text())
         here = script.replace("$$", "$").replace("/var/lib/cloud", ".")
         assert run_program("sh", "-ec", f"sync() {{ :; }}; {here}", cwd=tmp_path).returncode == 0
 

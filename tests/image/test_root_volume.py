@@ -1,4 +1,4 @@
-"""zkboot-root-volume with the image's own programs, on a real disk with partitions. `make vm` adds ext4, udev and the sandbox.
+"""zkboot-root-volume with the image's own programs, on a real disk with partitions. `make vm` adds ext4 and udev.
 
 The file system is XFS, because ext4 grows only with CAP_SYS_RESOURCE, which many containers lack.
 """
@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 import pytest
 
-from tests.image.blank_disk import attach_blank_disk
+from tests.image.blank_disk import attach_xfs_disk
 from tests.image.conftest import mounted
 from tests.lab.full import loop
 from tests.lab.full.base import BASES, DEFAULT_BASE
@@ -89,16 +89,8 @@ def image(golden: Image, request: pytest.FixtureRequest) -> Iterator[Path]:
 def disk(image: Path, tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Disk]:
     """A disk with the partitions of the parameter, or with Debian's. XFS is on partition 1, or on the whole disk."""
     file, table = tmp_path / "disk", getattr(request, "param", DEBIAN)
-    with attach_blank_disk(file, SIZE) as device:
-        try:
-            if table:
-                subprocess.run(["sfdisk", "--quiet", file], input=table, text=True, check=True)
-                subprocess.run(["partx", "--update", device], check=True)
-            root = f"{device}p1" if table else device
-            subprocess.run(["mkfs.xfs", "-q", root], check=True)
-            yield Disk(image, file, device, root)
-        finally:
-            run_program("partx", "--delete", device)
+    with attach_xfs_disk(file, SIZE, table) as (device, root):
+        yield Disk(image, file, device, root)
 
 
 def describe_table(file: Path) -> str:
