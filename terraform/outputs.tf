@@ -59,6 +59,17 @@ locals {
     for index in range(min(6, max(3, local.size))) : "${replace(module.objects.dns.name, "/^([^.]*)/", "$1-${index + 1}")}:${local.ports.client}"
   ])
   client_entries = var.load_balancer ? join(",", [for _ in range(3) : local.balancer_entry]) : local.dns_entries
+
+  # A Java client gives each entry an equal share of its session timeout, and has a third of that timeout left when it notices a dead
+  # host. So with three entries, one attempt that the load balancer sends to that host ends the session.
+  connect_advice = !var.load_balancer ? (
+    module.objects.dns == null ? [] : ["Give your applications this connect string:\n  ${local.dns_entries}\n"]
+    ) : [
+    module.objects.dns != null ? "Give Java and C applications, such as Kafka and Solr, this connect string:\n  ${local.dns_entries}\n" :
+    "Give Java applications, such as Kafka and Solr, this connect string. Its repeats shorten each attempt at a dead host:\n  ${join(",", [for _ in range(12) : local.balancer_entry])}\n",
+    "Give other applications this connect string, with its repeats:\n  ${local.client_entries}\n",
+    "For old libraries, TLS and clients in another VPC, see docs/clients.md#choose-the-connect-string\n",
+  ]
 }
 
 output "connect_string" {
@@ -67,12 +78,12 @@ output "connect_string" {
 }
 
 output "java_connect_string" {
-  description = "The connect string for applications, in any language. docs/clients.md explains the three connect strings."
+  description = "The load balancer's name three times, or else `dns_connect_string`. Despite its name, it suits Java clients badly behind a load balancer. It is for other libraries: see docs/clients.md."
   value       = local.client_entries
 }
 
 output "dns_connect_string" {
-  description = "A connect string with the numbered names of `dns`. Use it for clients that are tuned to give up a dead host quickly."
+  description = "The numbered names of `dns`: the connect string for Java and C applications, such as Kafka and Solr, and for clients with a quick failover."
   value       = local.dns_entries
 }
 
@@ -82,8 +93,7 @@ output "what_next" {
   description = "The next steps after the apply, with the connect string."
   value = join("", concat(
     ["The instances may still be booting. Wait until they serve:\n  zkboot status --cluster ${local.cluster} --region ${local.region} --wait\n"],
-    var.load_balancer ? ["Give your applications this connect string. It repeats the name, so that a client tries three times:\n  ${local.client_entries}\n"] :
-    module.objects.dns != null ? ["Give your applications this connect string:\n  ${local.client_entries}\n"] : [],
+    local.connect_advice,
     try(length(module.objects.alarms.emails), 0) > 0 ? ["Confirm AWS's first mail, or no alarm reaches you.\n"] : [],
   ))
 }

@@ -89,3 +89,10 @@ run "without_a_load_balancer" {
 
   expect_failures = [var.load_balancer_addresses]
 }
+
+run "without_dns_java_gets_more_repeats" {
+  assert {
+    condition     = flatten(regexall("Give Java .*\n  (.*)", output.what_next)) == [join(",", [for _ in range(12) : output.connect_string])]
+    error_message = "with three repeats, one attempt at a dead host ends a Java client's session"
+  }
+}

@@ -611,6 +611,15 @@ run "with_a_name_for_clients" {
   }
 
   assert {
+    condition = (
+      output.dns_connect_string == "zk-1.orders.internal:12181,zk-2.orders.internal:12181,zk-3.orders.internal:12181" &&
+      flatten(regexall("Give Java .*\n  (.*)", output.what_next)) == [output.dns_connect_string] &&
+      flatten(regexall("Give other .*\n  (.*)", output.what_next)) == [output.java_connect_string]
+    )
+    error_message = "the apply advises the numbered names for Java, and the load balancer for other libraries"
+  }
+
+  assert {
     condition     = aws_lb.clients[0].internal && aws_lb.clients[0].enable_cross_zone_load_balancing && aws_lb.clients[0].security_groups == toset(output.security_group_ids)
     error_message = "it is for the VPC alone, leads to every zone, and admits whom the members admit"
   }

@@ -12,7 +12,7 @@ APPS = CHECKOUT / "tests/tools/apps"
     ("holding", "program"),
     [
         ("Impatient.connect", "programs/curator/Connect.java"),
-        ("class Impatient", "impatient.py"),
+        ("impatient.create_client", "libraries.py"),
         ("zk.WithDialer", "programs/go/client.go"),
     ],
 )

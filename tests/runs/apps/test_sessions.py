@@ -135,4 +135,5 @@ def test_no_library_loses_its_session_behind_the_load_balancer(tmp_path: Path) -
                     lost[key] += count
                 before = after
     assert not {key: count for key, count in lost.items() if count and key[1] == BALANCER}
+    assert not any(lost[library.name, DNS] for library in (JavaDefaults, CuratorDefaults, C)), "the manual advises DNS for these"
     assert lost[GoDefaults.name, DNS], "a client that never resolves again must be found out"

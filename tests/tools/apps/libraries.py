@@ -15,7 +15,7 @@ from typing import Any
 from kazoo.client import KazooClient
 from kazoo.exceptions import NodeExistsError
 
-from tests.tools.apps import impatient
+from docs.client_code import impatient
 from tests.tools.apps.application import KEPT
 from tests.tools.apps.balancer import load_balancer
 from tests.tools.apps.judge import Judge
@@ -54,7 +54,11 @@ class KazooWriter(Program):
     """It only writes, and tells its session."""
 
     name, title, pause = "kazoo-writer", "kazoo 2.11", BRISK
-    client = staticmethod(impatient.kazoo)
+
+    @staticmethod
+    def client(hosts: str) -> KazooClient:
+        client = impatient.create_client(hosts)
+        return client
 
     def start(self) -> None:
         self._client: Any = self.client(self.place.connect_string)

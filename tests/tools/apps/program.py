@@ -16,6 +16,8 @@ from tests.lab.errors import NotPossibleHere
 from tests.lab.settings import SMALL_JVM_FLAGS
 
 SOURCES = Path(__file__).with_name("programs")
+CLIENT_CODE = Path(__file__).parents[3] / "docs/client_code"
+FROM_THE_MANUAL = {"curator": [CLIENT_CODE / "Impatient.java"], "go": [CLIENT_CODE / "impatient.go"]}
 
 
 class Failed(Exception):
@@ -34,7 +36,7 @@ class Place(NamedTuple):
 
 def built(source: str) -> Path:
     """Return the folder with this program, which is built once. Raises NotPossibleHere."""
-    inputs = [SOURCES / "build", SOURCES / "pom.xml", *sorted(SOURCES.glob(f"{source}/*"))]
+    inputs = [SOURCES / "build", SOURCES / "pom.xml", *sorted(SOURCES.glob(f"{source}/*")), *FROM_THE_MANUAL.get(source, ())]
     folder = CACHE_DIR / f"apps-{source}-{hashlib.sha256(b''.join(map(Path.read_bytes, inputs))).hexdigest()[:8]}"
     if not (folder / "built").exists():
         shutil.rmtree(folder, ignore_errors=True)

@@ -1,13 +1,16 @@
-"""kazoo with the lines of docs/clients.md."""
+"""A kazoo client that does not wait for a dead host. Copy this file into your program. It needs Linux."""
 
 import socket
+from typing import Any
 
 from kazoo.client import KazooClient
 from kazoo.handlers.threading import SequentialThreadingHandler
 
 
 class Impatient(SequentialThreadingHandler):
-    def create_connection(self, *args, **kwargs):
+    """Its connections end if the server's host acknowledges nothing for 2 seconds."""
+
+    def create_connection(self, *args: Any, **kwargs: Any) -> Any:
         connection = super().create_connection(*args, **kwargs | {"timeout": 0.5})
         connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
         for option, value in (socket.TCP_KEEPIDLE, 1), (socket.TCP_KEEPINTVL, 1), (socket.TCP_USER_TIMEOUT, 2000):
@@ -15,6 +18,5 @@ class Impatient(SequentialThreadingHandler):
         return connection
 
 
-def kazoo(hosts: str) -> KazooClient:
-    client = KazooClient(hosts, timeout=30, handler=Impatient(), connection_retry={"max_tries": -1, "max_delay": 0.2})
-    return client
+def create_client(hosts: str) -> KazooClient:
+    return KazooClient(hosts, timeout=30, handler=Impatient(), connection_retry={"max_tries": -1, "max_delay": 0.2})
