@@ -41,7 +41,7 @@ if [ "$1" = status ]; then echo 'Status: active; deny (incoming), allow (outgoin
 END
 install /run/ufw /usr/sbin/ufw
 """
-REMOVE_UFW = "systemctl stop zkboot-firewall.service; rm -f /usr/sbin/ufw /run/ufw /run/ufw.rules"
+REMOVE_UFW = "rm -f /usr/sbin/ufw /run/ufw /run/ufw.rules; systemctl stop zkboot-firewall.service"
 
 
 def run_script(machine: FullMachine, script: str, *arguments: str) -> str:
