@@ -27,7 +27,7 @@ PASSES_IPV4 = "route add local 192.0.2.0/24 dev lo src 10.0.0.5"
 PASSES_NAT64 = "route add local 64:ff9b::/96 dev lo"
 ENDLESS = 3600.0  # with this connect timeout, a call ends only if it waits for no dropped address
 SHORT = 0.05
-SUBNETS = {
+SUBNETS: dict[str, tuple[float, *tuple[str, ...]]] = {
     "IPv4 only": (ENDLESS, *HAS_IPV4, PASSES_IPV4),
     "both pass": (ENDLESS, *HAS_IPV4, *HAS_IPV6, PASSES_IPV4, PASSES_NAT64),
     "IPv4 is dropped": (ENDLESS, *HAS_IPV4, *HAS_IPV6, PASSES_NAT64),

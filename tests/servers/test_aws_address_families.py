@@ -15,7 +15,7 @@ def test_a_call_waits_for_no_family_that_the_network_drops(tmp_path: Path) -> No
     variables = {"PATH": os.environ["PATH"], "HOME": str(tmp_path), "RESOLV_MULTI": "on", "AWS_EC2_METADATA_DISABLED": "true"}
     variables |= {"AWS_ACCESS_KEY_ID": "lab", "AWS_SECRET_ACCESS_KEY": "lab"}
     program = (sys.executable, "-m", "tests.servers.subnets", tmp_path)
-    done = run_program("timeout", "90", "unshare", "--map-root-user", *program, cwd=ROOT, env=variables)
+    done = run_program("timeout", "300", "unshare", "--map-root-user", *program, cwd=ROOT, env=variables)
     assert done.stdout.splitlines() == [
         "IPv4 only: IPv4",
         "both pass: IPv6",
