@@ -61,14 +61,16 @@ locals {
   client_entries = var.load_balancer ? join(",", [for _ in range(3) : local.balancer_entry]) : local.dns_entries
 
   # A Java client gives each entry an equal share of its session timeout, and has a third of that timeout left when it notices a dead
-  # host. So with three entries, one attempt that the load balancer sends to that host ends the session.
-  connect_advice = !var.load_balancer ? (
-    module.objects.dns == null ? [] : ["Give your applications this connect string:\n  ${local.dns_entries}\n"]
-    ) : [
-    module.objects.dns != null ? "Give Java and C applications, such as Kafka and Solr, this connect string:\n  ${local.dns_entries}\n" :
-    "Give Java applications, such as Kafka and Solr, this connect string. Its repeats shorten each attempt at a dead host:\n  ${join(",", [for _ in range(12) : local.balancer_entry])}\n",
-    "Give other applications this connect string, with its repeats:\n  ${local.client_entries}\n",
-    "For old libraries, TLS and clients in another VPC, see docs/clients.md#choose-the-connect-string\n",
+  # host. So with three entries, one further attempt at that host ends the session. A load balancer can send the client there, and
+  # so can a numbered name that has moved since the client connected.
+  java_entries = module.objects.dns == null ? [for _ in range(12) : local.balancer_entry] : [
+    for index in range(12) : element(split(",", local.dns_entries), index)
+  ]
+  connect_advice = !var.load_balancer && module.objects.dns == null ? [] : [
+    "Give Java applications, such as Kafka and Solr, all twelve entries of this connect string:\n  ${join(",", local.java_entries)}\n",
+    var.load_balancer && module.objects.dns != null ? "Give C applications this connect string:\n  ${local.dns_entries}\n" : "",
+    "Give other applications this connect string:\n  ${local.client_entries}\n",
+    "For old libraries, Java sessions under 18 s, and clients in another VPC, see docs/clients.md#choose-the-connect-string\n",
   ]
 }
 
@@ -78,19 +80,19 @@ output "connect_string" {
 }
 
 output "java_connect_string" {
-  description = "The load balancer's name three times, or else `dns_connect_string`. Despite its name, it suits Java clients badly behind a load balancer. It is for other libraries: see docs/clients.md."
+  description = "The load balancer's name three times, or else `dns_connect_string`. It is for kazoo, go-zookeeper and other libraries. Despite its name, Java clients need the longer string in `what_next`: see docs/clients.md."
   value       = local.client_entries
 }
 
 output "dns_connect_string" {
-  description = "The numbered names of `dns`: the connect string for Java and C applications, such as Kafka and Solr, and for clients with a quick failover."
+  description = "The numbered names of `dns`: the connect string for C, and for clients with a quick failover. For Java, `what_next` repeats these names to twelve entries."
   value       = local.dns_entries
 }
 
 # Terraform prints the outputs by the alphabet, so this name puts it after the long ones. They cannot be hidden as `sensitive`:
 # that would spread to each configuration that uses them.
 output "what_next" {
-  description = "The next steps after the apply, with the connect string."
+  description = "The next steps after the apply, with the connect string for each library."
   value = join("", concat(
     ["The instances may still be booting. Wait until they serve:\n  zkboot status --cluster ${local.cluster} --region ${local.region} --wait\n"],
     local.connect_advice,

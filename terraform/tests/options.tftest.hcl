@@ -613,7 +613,8 @@ run "with_a_name_for_clients" {
   assert {
     condition = (
       output.dns_connect_string == "zk-1.orders.internal:12181,zk-2.orders.internal:12181,zk-3.orders.internal:12181" &&
-      flatten(regexall("Give Java .*\n  (.*)", output.what_next)) == [output.dns_connect_string] &&
+      flatten(regexall("Give Java .*\n  (.*)", output.what_next)) == [join(",", [for _ in range(4) : output.dns_connect_string])] &&
+      flatten(regexall("Give C .*\n  (.*)", output.what_next)) == [output.dns_connect_string] &&
       flatten(regexall("Give other .*\n  (.*)", output.what_next)) == [output.java_connect_string]
     )
     error_message = "the apply advises the numbered names for Java, and the load balancer for other libraries"

@@ -111,7 +111,7 @@ output "connect_string" {
 }
 
 output "java_connect_string" {
-  description = "The connect string for applications."
+  description = "The connect string for most libraries, but not for Java (docs/clients.md)."
   value       = module.zookeeper.java_connect_string
 }
 

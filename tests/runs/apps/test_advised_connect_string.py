@@ -17,7 +17,7 @@ from tests.lab.programs import require_program
 from tests.lab.region import Region
 from tests.lab.settings import LONG_TIMEOUTS, deep_merge
 from tests.tools.apps.balancer import FASTER
-from tests.tools.apps.dead_host import MANY_CLIENTS, NAMES, SLOW, JavaSessions, Way, dead, publish_names, repeated
+from tests.tools.apps.dead_host import MANY_CLIENTS, MOVED, NAMES, SLOW, JavaSessions, Way, dead, publish_names, repeated
 from tests.tools.apps.faults import LINGER, calm, change, three
 from tests.tools.apps.lab import connect_string
 from tests.tools.apps.libraries import Java
@@ -28,9 +28,11 @@ KAFKA, SOLR = 18, 30  # their session timeouts, in seconds
 BALANCED = repeated(SLOW, 3)
 
 
-def advised_for_java() -> Way:
-    (output,) = re.findall(r"(?m)^\| Java and Curator[^|]*\|[^|]*\| `(\w+)`", (CHECKOUT / "docs/clients.md").read_text())
-    return {"dns_connect_string": NAMES, "java_connect_string": BALANCED}[output]
+def advised_for_java(names: Way) -> Way:
+    """Return the connect string of the manual's table, with these numbered names."""
+    (advice,) = re.findall(r"(?m)^\| Java and Curator[^|]*\|[^|]*\| ([^|]*)", (CHECKOUT / "docs/clients.md").read_text())
+    way = {"dns_connect_string": names, "java_connect_string": BALANCED}[advice.split("`")[1]]
+    return way._replace(names=way.names * 4) if "twelve entries" in advice else way
 
 
 @pytest.fixture
@@ -46,17 +48,21 @@ def separate_hosts() -> Iterator[Region]:
 
 
 @pytest.mark.slow
-def test_a_dead_host_ends_no_session_of_a_busy_java_client(separate_hosts: Region, tmp_path: Path) -> None:
-    """An idle client can lose its session with any connect string, if the follower dies before it passes the last ping on."""
+def test_a_dead_host_ends_hardly_any_session_of_busy_java_clients(separate_hosts: Region, tmp_path: Path) -> None:
+    """Each name has moved since the clients connected, as some do in a patch.
+
+    A client shuffles its entries, and seldom meets the dead host several times in a row. The limit leaves room for that chance.
+    """
     settings = deep_merge(MANY_CLIENTS, {"zookeeper": {"max_session_timeout": KAFKA * 1000}})
-    zk, advised, count = separate_hosts.group(3, settings=deep_merge(LONG_TIMEOUTS, settings)), advised_for_java(), 120
+    zk, advised, count = separate_hosts.group(3, settings=deep_merge(LONG_TIMEOUTS, settings)), advised_for_java(MOVED), 150
     zk.wait_serving(3)
     publish_names(zk, tmp_path / "hosts")
     with JavaSessions(tmp_path / "hosts") as java:
         for way in {advised, BALANCED}:
             assert java.open(way, KAFKA, count, busy=True) == count
+        publish_names(zk, tmp_path / "hosts", moved=True)
         with dead(zk, zk.followers()[0]):
-            assert java.count(advised, KAFKA) == count
+            assert java.count(advised, KAFKA) >= count - 6
             assert java.count(BALANCED, KAFKA) < count, "the load balancer must pass the host's silence on"
 
 
@@ -64,10 +70,10 @@ def test_a_dead_host_ends_no_session_of_a_busy_java_client(separate_hosts: Regio
 def test_idle_java_clients_outlive_a_patch_and_then_dead_hosts(separate_hosts: Region, tmp_path: Path) -> None:
     """The names resolve to what zkboot has written into Route 53. After the patch they stay, as if DNS were slow.
 
-    The follower that dies has its own name. Server 4 borrows changing names, for which the manual gives other figures.
+    The follower that dies has the highest id, because server 4 borrows changing names.
     """
     zk = three(separate_hosts, MANY_CLIENTS | {"timing": {"consistency": LINGER / FASTER}})
-    advised, each = advised_for_java(), 400
+    advised, each = advised_for_java(NAMES), 400
     with ExitStack() as stack:
         with connect_string(zk) as names, hosts_file(tmp_path / "hosts", names) as hosts:
             java = stack.enter_context(JavaSessions(hosts))
@@ -79,7 +85,7 @@ def test_idle_java_clients_outlive_a_patch_and_then_dead_hosts(separate_hosts: R
             calm(zk)
             java.spread_pings()
             ids = {member.address: member.id for member in zk.members()}
-            machine = zk.leader() if role == "leader" else min(zk.followers(), key=lambda follower: ids[follower.address])
+            machine = zk.leader() if role == "leader" else max(zk.followers(), key=lambda follower: ids[follower.address])
             machine.power_cut()
             left = java.count(advised, KAFKA) + java.count(advised, SOLR)
             print(f"the {role}'s host has died: {left} of {opened} sessions are left")

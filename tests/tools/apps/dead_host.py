@@ -64,8 +64,9 @@ def repeated(balancer: SilentBalancer, times: int) -> Way:
 NAMES = Way("3 numbered names", NUMBERED[:3])
 # A replacement can give a name to another member while a client stays connected. Here that happens to every name.
 MOVED = Way("3 numbered names that have moved", tuple(f"moved-{name}" for name in NAMES.names))
-WAYS = (NAMES, MOVED, Way("6 numbered names", NUMBERED), *(repeated(one, 3) for one in BALANCERS), repeated(SLOW, 12))
-TLS_WAYS = (NAMES, repeated(SLOW, 3), repeated(SLOW, 12))
+REPEATED_NAMES, REPEATED_MOVED = (Way(f"4 times {way.title}", way.names * 4) for way in (NAMES, MOVED))
+WAYS = (NAMES, MOVED, REPEATED_NAMES, REPEATED_MOVED, *(repeated(one, 3) for one in BALANCERS), repeated(SLOW, 12))
+TLS_WAYS = (NAMES, REPEATED_NAMES, repeated(SLOW, 3), repeated(SLOW, 12))
 OTHER_LIBRARIES = (KazooDefaults, GoDefaults, C)
 
 

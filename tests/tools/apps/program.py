@@ -33,6 +33,11 @@ class Place(NamedTuple):
     operator: Callable[[], AbstractContextManager[Any]]  # opens a session with kazoo
     in_service: Callable[[], set[str]]  # the addresses of the instances that the group has in service
 
+    @property
+    def java_entries(self) -> str:
+        """The connect string with the twelve entries that docs/clients.md advises for Java."""
+        return ",".join((self.connect_string.split(",") * 12)[:12])
+
 
 def built(source: str) -> Path:
     """Return the folder with this program, which is built once. Raises NotPossibleHere."""

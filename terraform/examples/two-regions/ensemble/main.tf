@@ -70,6 +70,6 @@ resource "aws_iam_role_policy_attachment" "oncall" {
 }
 
 output "connect_string" {
-  description = "The connect string for applications. It is the same in both regions."
+  description = "The connect string for most libraries, but not for Java (docs/clients.md). It is the same in both regions."
   value       = module.zookeeper.java_connect_string
 }

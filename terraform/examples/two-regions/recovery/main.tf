@@ -33,6 +33,6 @@ module "orders" {
 }
 
 output "connect_string" {
-  description = "The connect string for applications."
+  description = "The connect string for most libraries, but not for Java (docs/clients.md)."
   value       = module.orders.connect_string
 }
