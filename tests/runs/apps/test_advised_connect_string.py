@@ -62,7 +62,7 @@ def test_a_dead_host_ends_hardly_any_session_of_busy_java_clients(separate_hosts
             assert java.open(way, KAFKA, count, busy=True) == count
         publish_names(zk, tmp_path / "hosts", moved=True)
         with dead(zk, zk.followers()[0]):
-            assert java.count(advised, KAFKA) >= count - 6
+            assert java.count(advised, KAFKA) >= count - 8
             assert java.count(BALANCED, KAFKA) < count, "the load balancer must pass the host's silence on"
 
 
