@@ -87,7 +87,7 @@ class Story:
         self.introduce()
         self.begin("Three empty machines become an ensemble")
         settings = {**WITH_TLS, "dns": hosted(self.region)}
-        zk = self.zk = self.region.group(size=3, forked=False, settings=settings, backups=BACKUPS)
+        zk = self.zk = self.region.group(size=3, settings=settings, backups=BACKUPS)
         self.ledger = Ledger(zk, file=self.region.path / "ledger")
         with self.event("3 empty machines become an ensemble"):
             self.until_serving(3)
