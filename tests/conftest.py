@@ -47,7 +47,6 @@ def pytest_collection() -> Any:
     finally:
         gc.collect()
         gc.freeze()
-        gc.set_threshold(50_000)  # by default it runs after 700 new objects, and parsing one file makes thousands
         gc.enable()
 
 
