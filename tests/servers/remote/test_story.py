@@ -174,9 +174,12 @@ def test_a_halt_ends_the_wait_and_is_answered_once(zk: Group, agents: SsmAgents,
     assert halted.code == 4 and "loses no write" in halted.err, "\n".join([halted.err, *(one.log_excerpt() for one in old)])
     assert f"`zkboot restore --cluster {CLUSTER}" in halted.err
     monkeypatch.setattr(request_sender, "confirm_with_cluster_name", lambda *_: zk.region.lose_answer("ssm:SendCommand"))
-    assert "No write is lost" in done("restore", *CONFIRM).err and agents.sent[-1] == agents.sent[-2]
+    assert "No write is lost" in done("restore", *CONFIRM).err
+    # If the restore is slow, the command also checks that the agent lives, with the document `look`.
+    *_, first_copy, second_copy = (sent for sent in agents.sent if sent[1] == "rescue")
+    assert first_copy == second_copy
     assert re.search("nothing was lost|it kept all", done("status", "--wait", "--timeout", "5m").out)
-    instance, document, request = agents.sent[-1]
+    instance, document, request = second_copy
     in_time = decode_request(request)._replace(expires=decode_request(request).expires + 3600)
     assert agents.deliver(instance, document, in_time.encode()).code == 0, "the outcome of the first copy"
     assert (
