@@ -61,6 +61,8 @@ public class Sessions {
     }
 
     static int count(String group) throws Exception {
+        // After an election on a busy machine, a client's first write can make it connect again. Let all do that at the same time.
+        for (var client : groups.get(group)) client.setData("/", null, -1, (code, path, context, stat) -> {}, null);
         int left = 0;
         for (var client : groups.get(group)) {
             if (canWrite(client)) left++;
