@@ -91,7 +91,7 @@ CORE_TESTS = $(shell grep '^tests/' tests/core.txt)
 .PHONY: test
 test: lint zookeeper ## Lint, then run the core tests (five minutes); pytest gets ARGS: "-k NAME" selects from all suites, "-n 0" runs one at a time
 	@$(PYTEST) $(if $(SELECTS),tests --suite-times,$(CORE_TESTS)) -m "not slow and not long" $(ARGS)
-	@$(if $(SELECTS),,echo 'These were the core tests. `make test-all` also runs the rest, as CI does (root, about an hour).')
+	@$(if $(SELECTS),,echo 'These were the core tests. `make test-all` also runs the rest, as CI does (root, one to two hours).')
 
 .PHONY: test-slow
 test-slow: venv zookeeper site ## Run only the slow tests: the booted image (root, Linux), crashes, longer scenarios
