@@ -21,7 +21,7 @@ from tests.tools.apps.dead_host import MANY_CLIENTS, MOVED, NAMES, SLOW, JavaSes
 from tests.tools.apps.faults import LINGER, calm, change, three
 from tests.tools.apps.lab import connect_string
 from tests.tools.apps.libraries import Java
-from tests.tools.apps.program import built
+from tests.tools.apps.program import built, repeat_for_java
 from tests.tools.apps.run import hosts_file
 
 KAFKA, SOLR = 18, 30  # their session timeouts, in seconds
@@ -32,7 +32,7 @@ def advised_for_java(names: Way) -> Way:
     """Return the connect string of the manual's table, with these numbered names."""
     (advice,) = re.findall(r"(?m)^\| Java and Curator[^|]*\|[^|]*\| ([^|]*)", (CHECKOUT / "docs/clients.md").read_text())
     way = {"dns_connect_string": names, "java_connect_string": BALANCED}[advice.split("`")[1]]
-    return way._replace(names=way.names * 4) if "twelve entries" in advice else way
+    return way._replace(names=repeat_for_java(way.names)) if "twelve entries" in advice else way
 
 
 @pytest.fixture

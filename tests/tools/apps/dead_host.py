@@ -33,7 +33,7 @@ from tests.tools.apps.balancer import FASTER
 from tests.tools.apps.faults import calm, three
 from tests.tools.apps.lab import NAME
 from tests.tools.apps.libraries import BRISK, C, GoDefaults, Java, KazooDefaults
-from tests.tools.apps.program import Failed, Place, Program, ask, built
+from tests.tools.apps.program import Failed, Place, Program, ask, built, repeat_for_java
 from tests.tools.apps.silent_balancer import SilentBalancer
 from zkboot.policy.dns_names import ALWAYS_PUBLISHED_NUMBERS, server_dns_name
 
@@ -64,7 +64,7 @@ def repeated(balancer: SilentBalancer, times: int) -> Way:
 NAMES = Way("3 numbered names", NUMBERED[:3])
 # A replacement can give a name to another member while a client stays connected. Here that happens to every name.
 MOVED = Way("3 numbered names that have moved", tuple(f"moved-{name}" for name in NAMES.names))
-REPEATED_NAMES, REPEATED_MOVED = (Way(f"4 times {way.title}", way.names * 4) for way in (NAMES, MOVED))
+REPEATED_NAMES, REPEATED_MOVED = (Way(f"4 times {way.title}", repeat_for_java(way.names)) for way in (NAMES, MOVED))
 WAYS = (NAMES, MOVED, REPEATED_NAMES, REPEATED_MOVED, *(repeated(one, 3) for one in BALANCERS), repeated(SLOW, 12))
 TLS_WAYS = (NAMES, REPEATED_NAMES, repeated(SLOW, 3), repeated(SLOW, 12))
 OTHER_LIBRARIES = (KazooDefaults, GoDefaults, C)

@@ -5,8 +5,9 @@ import shutil
 import socket
 import subprocess
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager, suppress
+from itertools import cycle, islice
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -35,8 +36,13 @@ class Place(NamedTuple):
 
     @property
     def java_entries(self) -> str:
-        """The connect string with the twelve entries that docs/clients.md advises for Java."""
-        return ",".join((self.connect_string.split(",") * 12)[:12])
+        """The connect string for Java applications."""
+        return ",".join(repeat_for_java(self.connect_string.split(",")))
+
+
+def repeat_for_java(entries: Iterable[str]) -> tuple[str, ...]:
+    """Return the twelve entries that docs/clients.md advises for Java."""
+    return tuple(islice(cycle(entries), 12))
 
 
 def built(source: str) -> Path:
