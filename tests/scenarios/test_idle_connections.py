@@ -25,7 +25,7 @@ from zkboot.aws.imds import OBSERVER_GROUP_SUFFIX
 
 IDLE_LIMIT_SECONDS = 10
 NO_RESTARTS = {"zookeeper": {"sync_limit": 20}, "timing": {"start_limit": 3600, "bootstrap_timeout": 3600, "ask_timeout": 5}}
-WITHOUT_PROBES = "3524a376"  # the commit of 0.13.0
+WITHOUT_PROBES = "cc744a75"  # 0.13.0
 
 
 def open_region(stage: Stage, network: Namespaces) -> Region:
