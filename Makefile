@@ -5,6 +5,8 @@ SHELL := bash
 MAKEFLAGS += --no-print-directory
 unexport PYTHONDONTWRITEBYTECODE # otherwise each of many processes would compile everything that it imports
 export ZKBOOT_FORMER_NAMES := 0
+# The set-up and Maven use the Java of JAVA_HOME, and the servers use the one on the PATH.
+export PATH := $(if $(JAVA_HOME),$(JAVA_HOME)/bin:)$(PATH)
 
 VENV := .venv
 RUN := $(VENV)/bin/python -m
@@ -30,14 +32,19 @@ venv: ## Create .venv from the locked dependencies, if it is missing or the lock
 zookeeper: ## Download ZooKeeper into the cache; ZOOKEEPER_HOME=... uses your own copy instead
 	@tests/setup/zookeeper
 
+# All missing programs are installed, or named, at once, before the two downloads begin.
+.PHONY: with-servers
+with-servers:
+	@tests/setup/packages --servers >/dev/null
+	@$(MAKE) $(if $(findstring jobserver,$(MAKEFLAGS)),,-j 2) venv zookeeper
+
 .PHONY: demo
-demo: ## Watch an ensemble build and heal itself; KEEP=1 leaves it running
-	@$(MAKE) -j 2 venv zookeeper
+demo: with-servers ## Watch an ensemble build and heal itself; KEEP=1 leaves it running
 	@$(call needs_module,tests.tools.demo)
 	@$(RUN) tests.tools.demo $(if $(call on,KEEP),--keep)
 
 .PHONY: lab
-lab: venv zookeeper ## Build the image with Packer, boot three instances and test them (root, Linux); KEEP=1 leaves them running; ONLY=power,scale BASE=hardened
+lab: with-servers ## Build the image with Packer, boot three instances and test them (root, Linux); KEEP=1 leaves them running; ONLY=power,scale BASE=hardened
 	@$(RUN) tests.lab.full run $(if $(call on,KEEP),--keep) $(call option,--only,ONLY) $(call option,--base,BASE)
 
 .PHONY: lab-shell
@@ -49,7 +56,7 @@ lab-down: ## Stop the lab and remove all its files
 	@$(RUN) tests.lab.full down
 
 .PHONY: vm
-vm: venv zookeeper ## Boot the image in QEMU: power cuts, memory limits, a disk that hangs (root, Linux; an hour; continues after a stop); ARCH=arm64 ONLY=boot,cuts AGAIN=1
+vm: with-servers ## Boot the image in QEMU: power cuts, memory limits, a disk that hangs (root, Linux; an hour; continues after a stop); ARCH=arm64 ONLY=boot,cuts AGAIN=1
 	@$(RUN) tests.tools.vm $(call option,--arch,ARCH) $(if $(call on,AGAIN),--again) $(call option,--only,ONLY)
 
 .PHONY: wheel
@@ -67,7 +74,7 @@ ami: ## Build the image in AWS with the variables in image.pkrvars.hcl; Packer a
 	@VENV=build/tools build/tools/bin/python packer/login.py packer/build $(addprefix -var-file=,$(wildcard image.pkrvars.hcl)) $(ARGS)
 
 .PHONY: ami-check
-ami-check: venv zookeeper ## Build this checkout's image in the lab, boot three, kill a leader, reboot one (root, Linux)
+ami-check: with-servers ## Build this checkout's image in the lab, boot three, kill a leader, reboot one (root, Linux)
 	@$(RUN) tests.lab.full run --only kill,reboot
 
 AWS_CHECK = $(RUN) $(if $(call on,LAB),tests.lab.full check,tests.tools.aws_check)
@@ -89,44 +96,47 @@ SELECTS = $(filter -k% -m%,$(ARGS))
 CORE_TESTS = $(shell grep '^tests/' tests/core.txt)
 
 .PHONY: test
-test: lint zookeeper ## Lint, then run the core tests (five minutes); pytest gets ARGS: "-k NAME" selects from all suites, "-n 0" runs one at a time
+test: with-servers ## Lint, then run the core tests (five minutes); pytest gets ARGS: "-k NAME" selects from all suites, "-n 0" runs one at a time
+	@$(MAKE) lint
 	@$(PYTEST) $(if $(SELECTS),tests --suite-times,$(CORE_TESTS)) -m "not slow and not long" $(ARGS)
 	@$(if $(SELECTS),,echo 'These were the core tests. `make test-all` also runs the rest, as CI does (root, one to two hours).')
 
 .PHONY: test-slow
-test-slow: venv zookeeper site ## Run only the slow tests: the booted image (root, Linux), crashes, longer scenarios
+test-slow: with-servers ## Run only the slow tests: the booted image (root, Linux), crashes, longer scenarios
+	@$(MAKE) site
 	@$(PYTEST) tests --suite-times -m "slow and not long" $(ARGS)
 
 .PHONY: test-all
-test-all: lint zookeeper site ## Run all tests that CI runs
+test-all: with-servers ## Run all tests that CI runs
+	@$(MAKE) lint site
 	@$(PYTEST) tests --suite-times -m "not long" $(ARGS)
 
 .PHONY: test-long
-test-long: venv zookeeper ## Run the long tests, and store no result; ARGS="-k NAME" selects some (all take hours)
+test-long: with-servers ## Run the long tests, and store no result; ARGS="-k NAME" selects some (all take hours)
 	@$(RUN) pytest tests -m long $(ARGS)
 
 .PHONY: nightly
-nightly: venv zookeeper ## Run what CI does not: the long tests, and the runs of a release (root, Linux; hours; continues after a stop); ONLY=tests/servers,soak AGAIN=1 TABLE=1 JOBS=3
+nightly: with-servers ## Run what CI does not: the long tests, and the runs of a release (root, Linux; hours; continues after a stop); ONLY=tests/servers,soak AGAIN=1 TABLE=1 JOBS=3
 	@$(RUN) tests.tools.nightly $(if $(call on,AGAIN),--again) $(if $(call on,TABLE),--table) $(call option,--only,ONLY) $(call option,--jobs,JOBS)
 
 .PHONY: crash
-crash: venv zookeeper ## Kill zkboot and cut the power at every step (hours; continues after a stop); ONLY=join,reseed AGAIN=1 ONCE=1 STORIES=1
+crash: with-servers ## Kill zkboot and cut the power at every step (hours; continues after a stop); ONLY=join,reseed AGAIN=1 ONCE=1 STORIES=1
 	@$(RUN) tests.tools.crash $(if $(call on,ONCE),--once) $(if $(call on,STORIES),--stories) $(if $(call on,AGAIN),--again) $(call option,--only,ONLY)
 
 .PHONY: chaos
-chaos: venv zookeeper ## Play every fault of the sequences at every moment (hours; continues after a stop); ONLY="idle,backup/power" AGAIN=1
+chaos: with-servers ## Play every fault of the sequences at every moment (hours; continues after a stop); ONLY="idle,backup/power" AGAIN=1
 	@$(RUN) tests.tools.sequences.chaos $(if $(call on,AGAIN),--again) $(call option,--only,ONLY)
 
 .PHONY: sequences
-sequences: venv zookeeper ## Play random sequences of overlapping events on real servers (an hour; continues after a stop); COUNT=100 SEED=500 JOBS=2 EVENTS="import:done all-terminated"
+sequences: with-servers ## Play random sequences of overlapping events on real servers (an hour; continues after a stop); COUNT=100 SEED=500 JOBS=2 EVENTS="import:done all-terminated"
 	@$(RUN) tests.tools.sequences $(call option,--count,COUNT) $(call option,--seed,SEED) $(call option,--jobs,JOBS) $(call option,--events,EVENTS)
 
 .PHONY: apps
-apps: venv zookeeper ## Run Kafka, Solr, HBase, ClickHouse and the client libraries through five faults, and check their work; ONLY=kafka,restore
+apps: with-servers ## Run Kafka, Solr, HBase, ClickHouse and the client libraries through five faults, and check their work; ONLY=kafka,restore
 	@$(RUN) tests.tools.apps $(call option,--only,ONLY)
 
 .PHONY: scale
-scale: venv zookeeper ## Measure zkboot with 3 to 255 members, and a bucket with up to 1,000 clusters
+scale: with-servers ## Measure zkboot with 3 to 255 members, and a bucket with up to 1,000 clusters
 	@$(RUN) tests.tools.bench scale
 
 .PHONY: soak
@@ -174,12 +184,12 @@ site: ## Render the manual, with a sidebar and a search, into build/site; a brok
 	@echo "Open build/site/index.html in a browser. It needs no network."
 
 .PHONY: bench
-bench: venv zookeeper ## Measure zkboot on this machine, compared with doing the same by hand
+bench: with-servers ## Measure zkboot on this machine, compared with doing the same by hand
 	@$(call needs_module,tests.tools.bench)
 	@$(RUN) tests.tools.bench $(ARGS)
 
 .PHONY: lock
-lock: venv ## Update the lock files from requirements/*.in, with hashes, for Python 3.11 to 3.13
+lock: venv ## Update the lock files from requirements/*.in, with hashes, for Python 3.11 and newer
 	@set -e; cd requirements; for name in node dev ami site; do \
 	    ../$(VENV)/bin/uv pip compile --quiet --no-config --no-cache --upgrade --universal --python-version 3.11 --generate-hashes \
 	        --no-emit-index-url --no-emit-find-links --custom-compile-command "make lock" --output-file $$name.txt $$name.in; \

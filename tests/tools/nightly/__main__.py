@@ -24,10 +24,12 @@ from tests.tools.report import played
 
 ROOT = Path(__file__).parents[3]
 FORGETFUL_NETWORK = "ZKBOOT_LAB_IDLE_LIMIT=20"  # `make aws-check LAB=1` always has such a network
+NEWEST_PYTHON = "python3.15"
 # The quick ones come first. Most of them continue by themselves after a stop.
 RUNS = {
     "checkov": "make checkov",
     "demo": f"make demo {FORGETFUL_NETWORK}",
+    "newest-python": f"make test PYTHON={NEWEST_PYTHON} VENV=build/{NEWEST_PYTHON}",
     "lives": "make lives",
     "soak": 'make soak ARGS="--count 50000"',
     "sequences": f"make sequences COUNT=60 JOBS=3 {FORGETFUL_NETWORK}",

@@ -134,7 +134,84 @@ def test_a_locked_apt_is_waited_for(tmp_path: Path) -> None:
         fcntl.lockf(lock, fcntl.LOCK_EX)
         apt = subprocess.Popen([ROOT / "tests/setup/apt", "It is missing", "thing"], env=here, stderr=subprocess.PIPE, text=True)
         assert apt.stderr and any("Another program uses apt" in line for line in apt.stderr)
-    assert "apt knows no package thing" in apt.communicate()[1], "it went on after the update"
+    assert 'apt could not install "thing"' in apt.communicate()[1], "it went on after the update"
+
+
+class BareMachine:
+    """A machine without Python, Java, Maven and iproute2. Its apt-get writes down its calls, talks, and installs stand-ins."""
+
+    def __init__(self, root: Path) -> None:
+        self.root, self.bin = root, root / "bin"
+        shutil.copytree(ROOT / "tests/setup", root / "tests/setup")
+        shutil.copy(ROOT / "Makefile", root)
+        packages = root / "tests/setup/packages"
+        packages.write_text(packages.read_text().replace("/usr/bin/python3", "none").replace("/usr/lib", f"{root}/usr/lib"))
+        for download in ("venv", "zookeeper"):
+            program(root / "tests/setup" / download, 'java -version 2>>"$HOME/java.told"')
+        self.add_python(root / "offered/python3", (3, 13))
+        self.add_java(root / "offered/java", 21)
+        for name in ("mvn", "ip"):
+            program(root / "offered" / name, ":")
+        install = f'[ "${{*%satisfy*}}" = "$*" ] || {require_program("cp")} {root}/offered/* {self.bin}'
+        program(self.bin / "apt-get", f'echo "$*" >>{root}/apt.told; echo "Unpacking"; {install}')
+        program(self.bin / "id", "echo $USER_ID")
+        for tool in ("bash", "sh", "make", "dirname", "uname", "sed", "grep"):
+            (self.bin / tool).symlink_to(require_program(tool))
+
+    @staticmethod
+    def add_python(file: Path, version: tuple[int, int]) -> None:
+        modules = "sys.modules.update(ensurepip=sys, venv=sys)"
+        program(file, f'exec {sys.executable} -S -c "import sys; sys.version_info = {version}; {modules}; $2"')
+
+    @staticmethod
+    def add_java(file: Path, version: int) -> None:
+        program(file, f'echo "    java.specification.version = {version}" >&2')
+
+    def type(self, command: str, user_id: int = 1000) -> "subprocess.CompletedProcess[str]":
+        variables = {"PATH": str(self.bin), "HOME": str(self.root), "USER_ID": str(user_id)}
+        return run_program(self.bin / "bash", "-c", command, cwd=self.root, env=variables)
+
+    def list_installations(self) -> list[str]:
+        return [line for line in (self.root / "apt.told").read_text().splitlines() if "update" not in line]
+
+
+def test_root_gets_all_programs_from_one_quiet_installation(tmp_path: Path) -> None:
+    machine = BareMachine(tmp_path)
+    done = machine.type("make -j 4 with-servers", user_id=0)
+    assert done.returncode == 0 and len(done.stdout.splitlines()) == 1, done.stdout
+    (installation,) = machine.list_installations()
+    assert all(package in installation for package in ("python3-venv", "jre-headless", "maven", "iproute2"))
+
+
+@pytest.mark.parametrize(("becomes_root", "script"), [("sudo", 'exec "$@"'), ("su", 'shift; exec sh "$@"')])
+@pytest.mark.parametrize("target", ["demo", "test"])
+def test_a_user_gets_one_command_that_works_when_pasted(tmp_path: Path, target: str, becomes_root: str, script: str) -> None:
+    machine = BareMachine(tmp_path)
+    program(machine.bin / becomes_root, script)
+    (command,) = (line for line in machine.type(f"make -j 4 {target}").stdout.splitlines() if "apt-get" in line)
+    assert not (tmp_path / "apt.told").exists()
+    assert machine.type(command).returncode == 0 and len(machine.list_installations()) == 1
+    done = machine.type("make with-servers")
+    assert (done.returncode, done.stdout) == (0, "")
+
+
+@pytest.mark.parametrize(("minor", "is_accepted"), [(10, False), (11, True), (14, True), (15, True), (16, True)])
+def test_each_python_from_3_11_on_is_accepted(tmp_path: Path, minor: int, is_accepted: bool) -> None:
+    machine = BareMachine(tmp_path)
+    machine.add_python(machine.bin / "python3", (3, minor))
+    assert (machine.type("tests/setup/packages").stdout == "python3\n") == is_accepted
+
+
+def test_the_servers_get_the_java_that_the_set_up_has_advised(tmp_path: Path) -> None:
+    """An old Java comes first on the PATH, so no installation would help. The missing iproute2 does not stop the set-up."""
+    machine = BareMachine(tmp_path)
+    machine.add_python(machine.bin / "python3", (3, 13))
+    machine.add_java(machine.bin / "java", 11)
+    machine.add_java(tmp_path / "usr/lib/jvm/java-21/bin/java", 21)
+    program(machine.bin / "mvn", ":")
+    (advice,) = re.findall("`(export JAVA_HOME=.*)`", machine.type("make with-servers").stdout)
+    assert machine.type(f"{advice}; make with-servers").returncode == 0
+    assert set(re.findall(r"\d+", (tmp_path / "java.told").read_text())) == {"21"}
 
 
 def test_the_image_is_built_without_a_class_archive(tmp_path: Path) -> None:
