@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from concurrent.futures import ProcessPoolExecutor
 from functools import partial
 from itertools import islice
+from multiprocessing import get_context
 from typing import NamedTuple
 
 from tests.policy import progress, progress_alone, quorum_invariants, reasons, rolling
@@ -76,7 +77,7 @@ def prove(every: int = 1) -> Result:
 
     Garbage collection is off, because the discarded objects contain no cycles.
     """
-    with ProcessPoolExecutor(2, initializer=gc.disable) as pool:
+    with ProcessPoolExecutor(2, get_context("fork"), initializer=gc.disable) as pool:
         return merged(pool.map(partial(check_piece, every=every), range(len(PIECES))))
 
 

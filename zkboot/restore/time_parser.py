@@ -23,6 +23,7 @@ ISO_TIME_PATTERN = re.compile(
     (?:
         (?!\+[0-9]{2}:?[0-9]{0,2}$) \D  # 2026-11-22-05:00 is the same moment whether its end is a zone or a time of day
         (?![0-9]{2}-[0-9]{2}(?![0-9:]))  # 10-05 could be minutes as well as a zone
+        (?!24)  # Python takes 24:00 for the day's end since 3.14, but Java's kk:mm means the day's beginning
         (?P<clock>[0-9]{2} (?::?[0-9]{2} (?::?[0-9]{2} (?:[.,:][0-9]+ | [0-9]{3,})?)?)?)
         (?:\s?(?:UTC|GMT)? (?P<offset>Z | [+-](?:0[0-9]|1[0-4]) (?::?(?:00|30|45)(?::?00)?)?))?
     )?
@@ -30,6 +31,7 @@ ISO_TIME_PATTERN = re.compile(
     """,
     re.VERBOSE,
 )
+COLON_BEFORE_FRACTION_PATTERN = re.compile(r"(?<=:[0-9]{2}:[0-9]{2}):")  # as in 22:47:05:250, which Python refuses since 3.14
 NUMBER_PATTERN = re.compile(r"(@?)([0-9]{9,20})(\.[0-9]+)?")
 # A plain number tells by its size what it is. A zxid has its epoch above 32 bits, which Unix seconds reach only in 2106.
 ZXID_RANGE = range(make_zxid(1, 0), 1 << 63)
@@ -95,7 +97,8 @@ def _try_parse(text: str, now: float | None) -> TimeOrZxid | None:
         if number := NUMBER_PATTERN.fullmatch(text):
             return _parse_number(number, now)
         if iso := ISO_TIME_PATTERN.fullmatch(text.upper()):
-            return TimeOrZxid(timestamp=parse_iso_time(f"{iso['day']}T{iso['clock'] or '00'}{iso['offset'] or ''}"))
+            clock = COLON_BEFORE_FRACTION_PATTERN.sub(".", iso["clock"] or "00")
+            return TimeOrZxid(timestamp=parse_iso_time(f"{iso['day']}T{clock}{iso['offset'] or ''}"))
     return None
 
 

@@ -98,8 +98,15 @@ def test_nothing_is_set_without_a_limit_or_a_server(ends: Ends) -> None:
     assert options(ends.of_follower) == OFF
 
 
-def test_a_kernel_without_the_system_call_is_named(ends: Ends, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(tcp_timeouts, "PIDFD_GETFD_SYSCALL", 100_000)
+def test_a_python_without_pidfd_open_sets_the_options_too(ends: Ends, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delattr(os, "pidfd_open", raising=False)  # as in conda-forge's builds
+    tcp_timeouts.apply_to_quorum_connections(ends.settings)
+    assert options(ends.of_follower) == ON
+
+
+@pytest.mark.parametrize("call", ["PIDFD_OPEN_SYSCALL", "PIDFD_GETFD_SYSCALL"])
+def test_a_kernel_without_the_system_call_is_named(ends: Ends, monkeypatch: pytest.MonkeyPatch, call: str) -> None:
+    monkeypatch.setattr(tcp_timeouts, call, 100_000)
     with pytest.raises(UnknownFact, match=r"connections: Function not implemented; it needs Linux 5\.6.*silence_limit = 0"):
         tcp_timeouts.apply_to_quorum_connections(ends.settings)
     monkeypatch.setattr(metrics_collector, "_query_local_mntr", lambda *_: {"zk_server_state": "leader"})

@@ -30,7 +30,9 @@ from zkboot.model import SERVING_MODES
 from zkboot.settings.keys import Settings
 from zkboot.zookeeper.protocol import four_letter_words
 
-PIDFD_GETFD_SYSCALL = 438  # the number of the system call, on x86 and on Arm
+# The numbers of two system calls, on x86 and on Arm. Some builds of Python, such as conda's, lack `os.pidfd_open`.
+PIDFD_OPEN_SYSCALL = 434
+PIDFD_GETFD_SYSCALL = 438
 TCP_STATE_ESTABLISHED = "01"  # in the column `st` of /proc/net/tcp
 TCP_TIMER_NONE, TCP_TIMER_KEEP_ALIVE = "00", "02"  # in the column `tr` of /proc/net/tcp, which shows the running timer
 FAILURE_FILE = "silence-failure"  # a file in node.run_dir
@@ -121,7 +123,9 @@ def _duplicate_process_sockets(pid: int, socket_names: set[str]) -> Iterator[soc
     import errno
 
     syscall = ctypes.CDLL(None, use_errno=True).syscall
-    pidfd = os.pidfd_open(pid)
+    if (pidfd := syscall(PIDFD_OPEN_SYSCALL, pid, 0)) < 0:
+        code = ctypes.get_errno()
+        raise OSError(code, os.strerror(code))
     try:
         for descriptor in os.listdir(f"/proc/{pid}/fd"):
             if _read_link_target(f"/proc/{pid}/fd/{descriptor}") not in socket_names:
