@@ -12,6 +12,7 @@ import tomllib
 from pathlib import Path
 
 import pytest
+from packaging.requirements import Requirement
 
 ROOT = Path(__file__).resolve().parents[3]
 FETCH = ROOT / "packer/zookeeper/fetch.py"
@@ -68,10 +69,22 @@ def test_each_locked_dependency_has_its_hashes_and_no_place(name: str) -> None:
     assert [entry.split("==")[0] for entry in entries if "--hash=sha256:" not in entry] == []
 
 
+def read_dependencies() -> list[Requirement]:
+    return list(map(Requirement, tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["dependencies"]))
+
+
 def test_a_node_gets_what_the_package_asks_for() -> None:
-    asked = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["dependencies"]
     named = [line for line in (ROOT / "requirements/node.in").read_text().splitlines() if line and not line.startswith("#")]
-    assert sorted(asked) == sorted(named)
+    locked = dict(re.findall(r"(?m)^([\w-]+)==(\S+)", (ROOT / "requirements/node.txt").read_text()))
+    assert sorted(asked.name for asked in read_dependencies()) == sorted(named)
+    assert [asked for asked in read_dependencies() if locked[asked.name] not in asked.specifier] == []
+
+
+def test_the_package_names_all_that_it_imports_with_a_lower_bound() -> None:
+    source = "".join(module.read_text() for module in (ROOT / "zkboot").rglob("*.py"))
+    imported = set(re.findall(r"(?m)^ *(?:from (?=[\w.]+ import )|import (?=[\w.]+(?:$| as |  #)))(\w+)", source))
+    bounded = {asked.name for asked in read_dependencies() if any(bound.operator == ">=" for bound in asked.specifier)}
+    assert imported - sys.stdlib_module_names - {"zkboot"} == bounded
 
 
 @pytest.mark.parametrize(
