@@ -40,6 +40,14 @@ def test_none_waits_for_the_end_of_cloud_init() -> None:
         )
 
 
+@pytest.mark.parametrize("name", ["recover", "backup", "drill", "volume", "ended"])
+def test_a_repeated_job_does_not_fail_if_a_shutdown_ends_it(name: str) -> None:
+    """For a oneshot unit, systemd counts even SIGTERM as a failure. zkboot catches the signal as soon as it has started."""
+    unit = (PACKER / f"files/zkboot-{name}.service").read_text()
+    successes = {word for line in re.findall(r"\nSuccessExitStatus=(.+)", unit) for word in line.split()}
+    assert successes == ({"3", "143", "SIGTERM"} if "ExecStart=/usr/local/bin/zkboot " in unit else {"SIGTERM"})
+
+
 def test_none_is_stalled_at_a_soft_memory_limit() -> None:
     assert [unit for unit in SERVICES if "\nMemoryHigh=" in (PACKER / "files" / unit).read_text()] == []
 

@@ -150,7 +150,7 @@ def test_an_ensemble_grows_changes_roles_and_shrinks(tmp_path: Path) -> None:
         assert two.server.query_stats(frozenset({two.address}))[two.address].mode is Mode.FOLLOWER
         assert one.server.read_configuration_and_identity(two.address).configuration.find_server(2) is None
 
-        with pytest.raises(StaleState, match="has changed meanwhile"):
+        with pytest.raises(StaleState, match=r"^the configuration has changed meanwhile; checking again$"):
             one.server.reconfigure(one.address, PASSWORD, Reconfiguration((two.line(),), (), created - 1))
         with pytest.raises(StaleState, match="too few of the new voters"):
             missing = tuple(Server(n, f"127.0.0.{n}") for n in (8, 9))

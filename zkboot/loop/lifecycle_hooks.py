@@ -7,6 +7,8 @@ from zkboot.actions.context import ActionContext
 from zkboot.host import systemd
 from zkboot.loop.unknown_facts import read_or_unknown
 from zkboot.model import Decision, Observation, Unknown
+from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.terminating import is_routine_wait_for_dns
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
 from zkboot.world import World
@@ -64,8 +66,10 @@ def _extend_termination_hooks(world: World, settings: Settings, instance_ids: tu
 def describe_termination_deadline(world: World, hook: str, observation: Observation) -> str:
     """Return a message suffix that says when AWS terminates this instance at the latest.
 
-    `hook` is the lifecycle hook that holds the instance, or "" for none.
+    `hook` is the lifecycle hook that holds the instance, or "" for none. A routine scale-in risks no data, and gets no suffix.
     """
+    if is_routine_wait_for_dns(ClusterView(observation)):
+        return ""
     wait_period = read_or_unknown(lambda: world.group.get_hook_wait_period(hook)) if hook else None
     if isinstance(wait_period, Unknown):
         return f"; it is unknown when AWS terminates this instance: {wait_period.why}"

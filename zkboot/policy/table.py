@@ -548,14 +548,15 @@ COMMON_RULES = {
     common_rules.reset_replacement_timer: (
         "The timer for `ensemble.replace_after` starts from zero after a pause, and after each request for a replacement."
     ),
-    common_rules.wait_for_dns_expiry: (
-        "If the cluster has DNS records, a member that has left delays its termination by 90 seconds, so that the DNS caches of "
-        "clients expire."
-    ),
     common_rules.track_wait_duration: "The node keeps track of how long it has been waiting.",
     operator_advice.add_operator_advice: (
         "If a node waits for stopped instances, its next step is to start them. For dead hosts, it names their page. Any other "
         "wait that lasts longer than `timing.start_limit` names a command that shows its cause."
+    ),
+    # This wait is planned, so it follows the two rules that time a wait and advise on it.
+    common_rules.wait_for_dns_expiry: (
+        "If the cluster has DNS records, a member that has left delays its termination by 90 seconds, so that the DNS caches of "
+        "clients expire."
     ),
     common_rules.extend_lifecycle_hook: (
         "A terminating instance extends its termination hook while it cannot leave yet. A new instance extends its launch hook "

@@ -10,7 +10,7 @@ from zkboot.policy.row_helpers import (
     make_decision,
     termination_reason,
 )
-from zkboot.policy.terms import CONDITION_LEFT_ENSEMBLE, CONDITION_NO_QUORUM, majority_of
+from zkboot.policy.terms import CONDITION_LEFT_ENSEMBLE, CONDITION_NO_QUORUM, CONDITION_WAITING, majority_of
 
 
 def termination_may_continue(view: ClusterView) -> bool:
@@ -62,6 +62,16 @@ def must_wait_for_dns_removal(view: ClusterView) -> bool:
         view.observation.listed_in_dns is not False
         and ensemble_continues
         and ((view.is_serving and own_entry_even_if_unadopted(view) is not None) or has_left_ensemble(view))
+    )
+
+
+def is_routine_wait_for_dns(view: ClusterView) -> bool:
+    """Whether the ensemble can do without this terminating instance, which waits for DNS no longer than every such instance."""
+    return has_left_ensemble_and_dns(view) or (
+        view.observation.listed_in_dns is True
+        and must_wait_for_dns_removal(view)
+        and termination_may_continue(view)
+        and not condition_has_lasted(view, CONDITION_WAITING, view.observation.limits.start)
     )
 
 

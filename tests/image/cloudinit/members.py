@@ -16,6 +16,7 @@ LOST_RACE_LINES = (
     r"waiting: the seed has (no claim in the record|not created the parameter .*) yet",
     r"waiting: the other voters test the ports of server \d+",
     r"waiting: it is unknown whether an ensemble serves \(the leader at .* could not be read: .*\)",
+    r"(the configuration has changed meanwhile|another reconfiguration is under way); checking again",
     r"(waiting: )?reconfiguration of version 0x\w+ refused: .*",
     r"(waiting: )?[\d.]+(:2181)? (gave no session|did not answer in time|closed the connection|accepted the reconfiguration).*",
     r"(waiting: )?[\d.]+:2181: (Connection refused|no connection)",

@@ -90,17 +90,21 @@ class Session:
 
     def reconfigure(self, change: Reconfiguration) -> None:
         """Request the reconfiguration, once. Raises StaleState if it was refused, and UnknownFact if the outcome is not known."""
+        # Members that join or leave together ask at the same time, so the first two answers are routine.
         refusals = {
-            exceptions.BadVersionError: "the configuration has changed meanwhile",
-            exceptions.NewConfigNoQuorumError: "too few of the new voters are in sync with the leader (observers do not count)",
-            exceptions.ReconfigInProcessError: "another reconfiguration is under way",
+            exceptions.BadVersionError: "the configuration has changed meanwhile; checking again",
+            exceptions.ReconfigInProcessError: "another reconfiguration is under way; checking again",
+            exceptions.NewConfigNoQuorumError: (
+                f"reconfiguration of version 0x{change.version:x} refused: "
+                "too few of the new voters are in sync with the leader (observers do not count)"
+            ),
         }
         joining = ",".join(dynamic_config.format_server_line(server) for server in change.joining) or None
         leaving = ",".join(str(server_id) for server_id in change.leaving) or None
         try:
             self.await_result(self.client.reconfig_async(joining, leaving, None, change.version))
         except tuple(refusals) as error:
-            raise StaleState(f"reconfiguration of version 0x{change.version:x} refused: {refusals[type(error)]}") from error
+            raise StaleState(refusals[type(error)]) from error
 
     def restrict_config_acl_if_tree_empty(self, member_subject: str) -> None:
         """If the tree is still empty, hide the members' addresses from clients, by an ACL on /zookeeper/config.
