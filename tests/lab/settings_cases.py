@@ -136,8 +136,8 @@ INVALID_OVERRIDES = [
     ({"ensemble__max_voters": "0"}, "must be from 1 to 255, not 0"),
     ({"ensemble__id_offset": "251"}, "the voters' ids would reach 256"),
     ({"ensemble__id_offset": "-1"}, "must be from 0 to 254, not -1"),
-    ({"ensemble__auto_restore": "inf"}, "must be at least 0, not inf"),
-    ({"ensemble__auto_restore": "nan"}, "must be at least 0, not nan"),
+    ({"ensemble__auto_restore": "inf"}, "must be a finite number, not inf"),
+    ({"ensemble__auto_restore": "nan"}, "must be a finite number, not nan"),
     ({"zookeeper__client_port": "2888"}, "client_port and quorum_port are both 2888"),
     (
         {"zookeeper__min_session_timeout": "9000", "zookeeper__max_session_timeout": "8000"},

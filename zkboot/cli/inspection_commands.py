@@ -224,7 +224,7 @@ def config(options: Namespace) -> int:
         print(*(json.dumps({"key": key, "value": value, "origin": origin}) for key, value, origin in rows), sep="\n")
     else:
         print(*format_table((key, json.dumps(value), origin) for key, value, origin in rows), sep="\n")
-    for warning in find_setting_warnings(loaded.settings.zookeeper):
+    for warning in find_setting_warnings(loaded.settings):
         print(f"zkboot: WARNING: {warning}", file=sys.stderr)
     return EXIT_DONE
 

@@ -39,7 +39,7 @@ def bootstrap(options: Namespace) -> int:
 
     def run(world: "World", settings: Settings, log: "CycleLogger") -> int:
         make_logger(options)(f"zkboot {__version__} sets up this instance for cluster {settings.cluster}")
-        for warning in find_setting_warnings(settings.zookeeper):
+        for warning in find_setting_warnings(settings):
             make_logger(options)(f"WARNING: {warning}")
         return cycle_commands.bootstrap_node(world, settings, log)
 

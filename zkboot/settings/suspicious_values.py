@@ -4,12 +4,19 @@ import difflib
 from collections.abc import Iterator
 
 from zkboot.settings import redaction, server_properties, sizing
-from zkboot.settings.keys import EXTRA_PROPERTIES_KEY, Zookeeper
+from zkboot.settings.keys import EXTRA_PROPERTIES_KEY, Settings, Zookeeper
 from zkboot.text import format_size
 
 
-def find_setting_warnings(zookeeper: Zookeeper) -> Iterator[str]:
-    """Yield the warnings for a server on this machine."""
+def find_setting_warnings(settings: Settings) -> Iterator[str]:
+    """Yield the warnings for a member on this machine."""
+    if settings.backup.prefix.lower().startswith("s3://"):
+        yield (
+            f"backup.prefix begins with s3://, but it chooses no bucket: the backups go to the bucket {settings.backup.bucket}."
+            f" Name the bucket in backup.bucket, and set a prefix such as backups/{settings.cluster}/ on all members. Then run"
+            " `zkboot backup`, because the earlier backups stay under the former prefix"
+        )
+    zookeeper = settings.zookeeper
     yield from find_unknown_properties(zookeeper)
     try:
         memory_bytes = sizing.read_total_memory_bytes()

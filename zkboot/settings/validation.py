@@ -4,13 +4,14 @@ Each problem is a message for the operator.
 """
 
 import json
+import math
 import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
 from zkboot.settings import redaction, server_properties, sizing
 from zkboot.settings.keys import EXTRA_PROPERTIES_KEY, KEYS, SECTIONS, Key, Settings, Zookeeper
-from zkboot.settings.string_formats import PROPERTY_NAME, PROPERTY_VALUE
+from zkboot.settings.string_formats import ON_OR_OFF, PROPERTY_NAME, PROPERTY_VALUE, TLS_MODE
 
 # The keys of zoo.cfg that zkboot writes itself, and the setting for each. "" means that there is no setting, because zkboot
 # depends on the value.
@@ -157,13 +158,17 @@ def _find_type_problem(key: Key, value: Any) -> str:
         return ""
     # A password can be anywhere in a text that was meant as JVM flags or as properties.
     shown = "a string" if key.type in (tuple, Mapping) and isinstance(value, str) else _format_value_for_message(value)
-    return f"must be {TYPE_DESCRIPTIONS[key.type]}, not {shown}"
+    form = key.rule.form
+    expected = form.description if form is not None and form in (ON_OR_OFF, TLS_MODE) else TYPE_DESCRIPTIONS[key.type]
+    return f"must be {expected}, not {shown}"
 
 
 def _find_value_problem(key: Key, value: Any) -> str:
     rule = key.rule
     if key.type in (int, float):
-        if rule.low <= value <= rule.high and value != float("inf") and not 0 < value < rule.least:
+        if not math.isfinite(value):
+            return f"must be a finite number, not {value} ({rule.help})"
+        if rule.low <= value <= rule.high and not 0 < value < rule.least:
             return ""
         low = rule.least or rule.low
         bounds = f"at least {low:.15g}" if rule.high == float("inf") else f"from {low:.15g} to {rule.high:.15g}"
@@ -191,7 +196,8 @@ def _describe_unknown_key(name: str, value: Any) -> str:
             return f"is an unknown section; did you mean [{close_matches[0]}]?"
         return f"is an unknown section; use {', '.join(SECTIONS)}"
     field = name.rpartition(".")[2]
-    close_matches = [key for key in KEYS if key.endswith("." + field)] or difflib.get_close_matches(name, KEYS, 1)
+    # The section's name alone makes all its keys similar, so a guess needs more than difflib's usual similarity.
+    close_matches = [key for key in KEYS if key.endswith("." + field)] or difflib.get_close_matches(name, KEYS, 1, 0.8)
     suggestion = f"; did you mean {close_matches[0]}?" if close_matches else "."
     extra_hint = " For other keys of zoo.cfg, use [zookeeper.extra]" if name.startswith("zookeeper.") else ""
     return f"is an unknown setting{suggestion}{extra_hint}"

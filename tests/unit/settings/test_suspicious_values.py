@@ -1,4 +1,4 @@
-"""Settings that get a warning, and files that are too large or too deep to be settings."""
+"""Settings that get a warning, near misses, and files that are too large or too deep to be settings."""
 
 from pathlib import Path
 
@@ -8,6 +8,8 @@ from zkboot.errors import SettingsError
 from zkboot.settings.keys import Zookeeper
 from zkboot.settings.loading import load_settings
 from zkboot.settings.suspicious_values import find_setting_warnings
+
+REQUIRED = {"cluster": "orders", "aws.bucket": "own"}
 
 
 @pytest.mark.parametrize(
@@ -25,8 +27,28 @@ from zkboot.settings.suspicious_values import find_setting_warnings
     ],
 )
 def test_a_suspicious_value_gets_a_warning(zookeeper: Zookeeper, warning: str) -> None:
-    said = "".join(find_setting_warnings(zookeeper))
+    said = "".join(find_setting_warnings(load_settings("/dev/null", REQUIRED)._replace(zookeeper=zookeeper)))
     assert warning in said and bool(warning) == bool(said) and "hush" not in said
+
+
+def test_a_url_as_the_prefix_of_the_backups_is_used_with_a_warning() -> None:
+    settings = load_settings("/dev/null", REQUIRED | {"backup.prefix": "s3://other/backups/"})
+    (warning,) = find_setting_warnings(settings)
+    assert settings.backup.prefix == "s3://other/backups/" and "the backups go to the bucket own." in warning
+
+
+@pytest.mark.parametrize(
+    ("line", "problem"),
+    [
+        ("retention = 30", r"backup.retention: is an unknown setting\.$"),
+        ("keep_day = 30", "did you mean backup.keep_days"),
+        ("stream = false", 'must be "on" or "off", not false'),
+    ],
+)
+def test_a_refusal_does_not_mislead(tmp_path: Path, line: str, problem: str) -> None:
+    (file := tmp_path / "zkboot.toml").write_text(f"[backup]\n{line}")
+    with pytest.raises(SettingsError, match=problem):
+        load_settings(str(file), REQUIRED)
 
 
 ABSURD_FILES = {
