@@ -15,7 +15,7 @@ from typing import Any
 from urllib3.util import Timeout
 from urllib3.util import connection as urllib3_connection
 
-# The head start of the family that the resolver prefers. Where both work, calls keep the way that a policy may expect of them.
+# The head start of the family that the resolver prefers. The other family can still win, as after one lost packet.
 HEAD_START_SECONDS = 0.1
 
 _connect_in_turn = urllib3_connection.create_connection
