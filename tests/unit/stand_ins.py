@@ -5,7 +5,7 @@ from itertools import count
 from tests.lab.stream import MemoryBucket
 from zkboot.backup.store import ObjectListing
 from zkboot.errors import StaleState
-from zkboot.world import StoredObject
+from zkboot.world import ListingEntry, StoredObject
 
 
 class TimedBucket(MemoryBucket):
@@ -54,6 +54,9 @@ class ControlStore:
             raise StaleState(f"{key} has changed")
         self.objects[key] = StoredObject(body, next(self.etags), 0.0, 0.0)
         return self.objects[key].etag
+
+    def list(self, prefix: str) -> tuple[ListingEntry, ...]:
+        return tuple(ListingEntry(key, stored.etag, 0.0) for key, stored in self.objects.items() if key.startswith(prefix))
 
     def get_secret(self, name: str) -> None:
         return None

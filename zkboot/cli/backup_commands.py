@@ -82,8 +82,8 @@ def backup(options: Namespace) -> int:
 def backups(options: Namespace) -> int:
     """List the backups.
 
-    For each backup it shows the age, the last transaction, the size, and when it was verified. The exit code is 1 if a manifest
-    cannot be read.
+    For each backup it shows the age, the last transaction, the size, and when it was verified. To read a znode in a backup,
+    run `zkboot show PATH --at NAME`. The exit code is 1 if a manifest cannot be read.
     """
     from zkboot.loop.unknown_facts import read_or_unknown
     from zkboot.restore import stream_continuity
@@ -189,9 +189,9 @@ def _select_backup_to_verify(options: Namespace, settings: Settings, repository:
 def prune(options: Namespace) -> int:
     """Delete the backups that no retention rule keeps.
 
-    The rules are backup.keep_count, keep_days, keep_daily, keep_weekly and keep_monthly. Every scheduled backup also prunes. Only
-    verified backups count, and the newest verified backup is never deleted. If a listing or a manifest cannot be read, nothing is
-    deleted.
+    The rules are backup.keep_count, keep_days, keep_daily, keep_weekly and keep_monthly. The timer also prunes: after each of
+    its backups, or else once a day. Only verified backups count, and the newest verified backup is never deleted. If a listing or
+    a manifest cannot be read, nothing is deleted.
 
     The rules never delete the backups of another cluster, such as those that a move or a rehearsal leaves behind. For those, give
     --of, and run the command for the active cluster. It lists the backups and asks. It refuses while the former cluster may run.
@@ -203,7 +203,7 @@ def prune(options: Namespace) -> int:
 
         return prune_former_cluster(options)
     if options.copies:
-        raise UsageError("--copies works only with --of:", "each scheduled backup prunes this cluster's own copies")
+        raise UsageError("--copies works only with --of:", "the backup timer prunes this cluster's own copies")
     settings = load_command_settings(options)
     repository = open_backup_buckets(settings).primary
     if options.dry_run:

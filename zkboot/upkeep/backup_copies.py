@@ -102,9 +102,14 @@ def find_stream_gap_in_either_bucket(
 
 
 def copy_backups_under_lease(
-    world: World, buckets: BackupBuckets, settings: Settings, node: NodeFacts, log: LogCallback, prune_copies: bool = False
+    world: World,
+    buckets: BackupBuckets,
+    settings: Settings,
+    node: NodeFacts,
+    log: LogCallback,
+    prune_grace_seconds: float | None = None,
 ) -> None:
-    """Make the missing copies and, with `prune_copies`, delete old copies.
+    """Make the missing copies and, with `prune_grace_seconds` (see `prune.plan_prune`), delete old copies.
 
     This work has a separate lease, so that no backup waits for it.
     """
@@ -114,12 +119,18 @@ def copy_backups_under_lease(
     try:
         with lease.hold_lease(world.store, settings.cluster, node.me.instance_id, lease.COPY_LEASE) as (held_lease, _):
             try_copy_missing_backups(primary, copy_repository, node, held_lease, log)
-            if prune_copies:
+            if prune_grace_seconds is not None:
                 failure_message = "old copies are not deleted"
                 try_or_log(
                     failure_message,
                     lambda: prune.prune_and_merge(
-                        world, copy_repository, settings, held_lease, log, backup_listing.read_listing(primary)
+                        world,
+                        copy_repository,
+                        settings,
+                        held_lease,
+                        log,
+                        backup_listing.read_listing(primary),
+                        prune_grace_seconds,
                     ),
                     log,
                 )

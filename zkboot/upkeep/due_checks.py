@@ -1,6 +1,7 @@
-"""These checks find out whether a backup is due, and which node makes it. `upkeep.schedule` has the rules without I/O."""
+"""These checks find out whether a backup or a prune is due, and on which node. `upkeep.schedule` has the rules without I/O."""
 
 import os
+from contextlib import suppress
 
 from zkboot import files
 from zkboot.backup import age_file
@@ -8,12 +9,16 @@ from zkboot.backup.catalogue import Catalogue
 from zkboot.backup.file_selection import logs_replayed_after
 from zkboot.backup.repository import BackupRepository
 from zkboot.errors import UnknownFact
+from zkboot.loop import pause
+from zkboot.record import store as records
 from zkboot.restore import stream_continuity
 from zkboot.settings.loading import Settings
-from zkboot.upkeep import schedule
+from zkboot.upkeep import prune, schedule
 from zkboot.upkeep.node_facts import NodeFacts, read_disk_identity, read_node_facts
 from zkboot.world import World
 from zkboot.zookeeper.file_formats import data_files
+
+PRUNE_CHECK_FILE = "prune-checked"  # in the state folder; it holds a time of the store's clock
 
 
 def seconds_overdue_by_age(repository: BackupRepository, settings: Settings, backups: Catalogue, interval: float) -> float:
@@ -75,6 +80,27 @@ def reason_to_defer_backup(node: NodeFacts, backups: Catalogue, overdue: float) 
     if backups.newest_undamaged is None and is_lowest_id_follower(node):
         return ""
     return schedule.reason_to_wait_for_other_members(node.quorum, node.server_id, max(overdue, 0.0))
+
+
+def read_last_prune_check(settings: Settings) -> float:
+    """Return when this node last pruned, or left the prune to another member; 0 if it never has. Raises UnknownFact."""
+    with files.os_errors_as_unknown_fact(), suppress(ValueError):
+        return float(files.read_text(f"{settings.node.state_dir}/{PRUNE_CHECK_FILE}") or 0)
+    return 0.0
+
+
+def write_last_prune_check(settings: Settings, checked_at: float) -> None:
+    with files.os_errors_as_unknown_fact():
+        files.make_folder(settings.node.state_dir)
+        files.write_atomically(f"{settings.node.state_dir}/{PRUNE_CHECK_FILE}", f"{checked_at:.0f}\n")
+
+
+def reason_to_defer_prune(world: World, settings: Settings) -> str:
+    """Return why an operator may need the old backups right now, or "". Raises UnknownFact."""
+    if paused := pause.read_pause(world.store, settings.cluster):
+        return f"the cluster is {paused}"
+    record, _ = records.read_record(world.store, settings.cluster) or (None, "")
+    return "a restore is in progress" if record and prune.backups_needed_for_restore(record) else ""
 
 
 def read_node_if_first_in_order(world: World, settings: Settings) -> NodeFacts | None:

@@ -56,12 +56,13 @@ def prune_and_merge(
     held_lease: Lease,
     log: LogCallback,
     primary_listing: BackupListing | None = None,
+    grace_seconds: float = 0.0,
 ) -> bool:
     """Delete old backups and merge the stream's small segments. Return whether there was anything to delete.
 
-    `plan_prune` explains `primary_listing`.
+    `plan_prune` explains `primary_listing` and `grace_seconds`.
     """
-    prune_plan = plan_prune(world, repository, settings, primary_listing)
+    prune_plan = plan_prune(world, repository, settings, primary_listing, grace_seconds)
     execute_prune_plan(repository, settings, prune_plan, held_lease.renew, log)
     try_or_log("the stream is not merged", lambda: merge_small_segments(repository, settings, held_lease, log), log)
     return bool(prune_plan.backups_to_delete or prune_plan.incomplete_to_delete or prune_plan.segments_to_delete)
@@ -73,12 +74,18 @@ def merge_small_segments(repository: BackupRepository, settings: Settings, held_
 
 
 def plan_prune(
-    world: World, repository: BackupRepository, settings: Settings, primary_listing: BackupListing | None = None
+    world: World,
+    repository: BackupRepository,
+    settings: Settings,
+    primary_listing: BackupListing | None = None,
+    grace_seconds: float = 0.0,
 ) -> PrunePlan:
     """Decide which backups are deleted. A backup that a restore needs is always kept, and so is every backup of another cluster.
 
     When the copy bucket is pruned, `primary_listing` has the backups of the primary bucket: a copy is as current as its original.
     Another region may write to the same copy bucket, and its cluster may have the same name.
+
+    With `grace_seconds`, the rules apply as of that long ago. Later backups are kept, and do not count for any rule.
 
     Raises UnknownFact if the store does not answer. Raises ZkbootError with the name of a manifest that cannot be read: then
     nothing is deleted, because the manifest's content is unknown.
@@ -96,10 +103,14 @@ def plan_prune(
         for entry, manifest in backups
         if (reason := reason_backup_is_foreign(manifest, settings.cluster, prunable_ids))
     }
+    as_of = backup_catalogue.listed_at - grace_seconds
+    if grace_seconds:
+        keep_reasons |= {entry.name: "too new to count" for entry, _ in backups if entry.started_at > as_of}
     own_backups = [(entry, manifest) for entry, manifest in backups if entry.name not in keep_reasons]
-    keep_reasons |= _apply_retention_rules(own_backups, settings, backup_catalogue.listed_at)
+    keep_reasons |= _apply_retention_rules(own_backups, settings, as_of)
     needed = backups_needed_for_restore(record) if record else ()
-    keep_reasons |= {entry.name: "a restore needs it" for entry, _ in backups if repository.prefix + entry.name in needed}
+    for prefix in (repository.prefix, repository.location.url):  # a restore with --from names its source by the URL
+        keep_reasons |= {entry.name: "a restore needs it" for entry, _ in backups if prefix + entry.name in needed}
     stream = _list_own_stream(repository, own_cluster_id)
     stream_days = settings.backup.stream_days
     if repository.stream_enabled and (stream is None or stream.objects):
@@ -109,13 +120,17 @@ def plan_prune(
             if manifest.cluster_id == own_cluster_id and catalogue.has_all_acknowledged_writes(entry, manifest)
         ]
         window_days = min(stream_days, settings.backup.keep_days)
-        keep_reasons = retention.select_base_of_window(bases, window_days, backup_catalogue.listed_at) | keep_reasons
+        keep_reasons = retention.select_base_of_window(bases, window_days, as_of) | keep_reasons
     names = [entry.name for entry in backup_catalogue.entries]
     retained = [(entry, manifest) for entry, manifest in own_backups if entry.name in keep_reasons]
     expired_keys: tuple[str, ...] = ()
-    if stream is not None:
+    if stream is not None and not needed:  # a restore may also need the expired stream after its backup
         expired_keys = compaction.find_expired_segment_keys(
-            stream, repository.stream_prefix, stream_days, retained, own_cluster_id
+            stream._replace(listed_at=stream.listed_at - grace_seconds),
+            repository.stream_prefix,
+            stream_days,
+            retained,
+            own_cluster_id,
         )
     return PrunePlan(
         backups_to_delete=tuple(name for name in names if name not in keep_reasons),

@@ -16,6 +16,12 @@ DUE_CHECK_DURING_COPY_SECONDS = 600.0
 # terraform/copy locks an object for at least 7 days after it is written. An idle cluster's backup is made again after this time.
 OBJECT_LOCK_RENEWAL_SECONDS = 3 * 86_400.0
 
+# Backups that operators make can postpone the scheduled backup, and its prune, forever. So the timer also prunes this often.
+PRUNE_INTERVAL_SECONDS = 86_400.0
+
+# Such a prune applies the rules as of this long ago. The backup before a restore thus cannot displace the restore's source.
+PRUNE_GRACE_SECONDS = 86_400.0
+
 LONG_STREAM_BYTES = 256 << 20  # a restore replays so much in some seconds
 DRILL_GRACE_SECONDS = 6 * 3600.0  # by then each member has had its chance to run the drill
 
@@ -65,6 +71,12 @@ def seconds_overdue_by_volume(backup_age: float, stream_bytes: int, snapshot_byt
     The estimate assumes that `stream_bytes` were written evenly over the `backup_age` seconds since the backup.
     """
     return max(backup_age, 1.0) * (1 - max_stream_bytes_between_backups(snapshot_bytes, log_bytes) / max(stream_bytes, 1))
+
+
+def is_prune_due(catalogue: Catalogue, last_checked_at: float) -> bool:
+    """Whether a prune is due although no backup is. `last_checked_at` is when this node last pruned, or left that to another."""
+    has_old_backup = any(catalogue.listed_at - entry.started_at > PRUNE_GRACE_SECONDS for entry in catalogue.entries)
+    return has_old_backup and abs(catalogue.listed_at - last_checked_at) >= PRUNE_INTERVAL_SECONDS
 
 
 def needs_object_lock_renewal(catalogue: Catalogue, entry: BackupEntry) -> bool:

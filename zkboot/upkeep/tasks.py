@@ -30,6 +30,7 @@ class BackupOutcome(NamedTuple):
     stream_gap: str | None = None  # the gap that the stream had before the run
     acting_node: NodeFacts | None = None  # this node's facts, if this node did the work
     backup_created: bool = False  # False if only a marker was written
+    prune_grace_seconds: float = schedule.PRUNE_GRACE_SECONDS  # 0 only after a scheduled backup
 
 
 def run_scheduled_backup(
@@ -50,8 +51,12 @@ def run_scheduled_backup(
             age_file.delete_age_file(settings.node.state_dir)
         log("no backup: backup.interval is 0, which switches scheduled backups off")
         if buckets.primary.stream_enabled:
-            log('WARNING: the stream grows until you type `zkboot backup` and `zkboot prune`; or set backup.stream = "off"')
+            log('WARNING: the stream grows until you type `zkboot backup`; or set backup.stream = "off"')
         warn_if_moved(world, settings, log)
+        with local_lock():
+            node = try_prune_if_due(world, buckets.primary, settings, list_own_backups(buckets.primary, settings), log)
+        if node:
+            backup_copies.copy_backups_under_lease(world, buckets, settings, node, log, schedule.PRUNE_GRACE_SECONDS)
         return
 
     def back_up(copy_stream_gap: str = "") -> BackupOutcome:
@@ -86,8 +91,8 @@ def back_up_and_prune_if_due(
     """Do the scheduled work in the primary bucket. `copy_stream_gap` describes a gap in the copy bucket's stream.
 
     First, quarantined data that is older than a verified backup is deleted. Then, if a backup is due and no other member ranks
-    before this node, the node makes the backup, and deletes old backups. Raises UnknownFact if it is unknown whether this node
-    should do the work, and the errors of `create_and_verify_backup`.
+    before this node, the node makes the backup, and deletes old backups. If no backup is due, a prune may still be due.
+    Raises UnknownFact if it is unknown whether this node should do the work, and the errors of `create_and_verify_backup`.
     """
     backups = list_own_backups(primary, settings)
     gap = copy_stream_gap or find_stream_gap(primary, backups, log)
@@ -100,7 +105,7 @@ def back_up_and_prune_if_due(
     overdue, by_volume = compute_overdue_and_cause(primary, settings, backups, gap, termination_stalled, log)
     if overdue < 0 and not schedule.is_verification_overdue(backups):
         log(f"no backup is due: the next one in {format_duration(-overdue)}")
-        return BackupOutcome(gap)
+        return BackupOutcome(gap, try_prune_if_due(world, primary, settings, backups, log))
     if terminating and not termination_stalled:
         log("this node makes no backup: Auto Scaling is terminating this instance")
         return BackupOutcome(gap)
@@ -111,6 +116,7 @@ def back_up_and_prune_if_due(
         return BackupOutcome(gap)
     new_backup = None
     instance_id = node.me.instance_id
+    grace_seconds = 0.0 if overdue >= 0 else schedule.PRUNE_GRACE_SECONDS
     with lease.hold_lease(world.store, settings.cluster, instance_id) as (held_lease, _):
         if overdue >= 0:
             ranks_last = node.is_leader and not termination_stalled
@@ -121,10 +127,39 @@ def back_up_and_prune_if_due(
             verify_and_mark_backup(
                 primary, primary.read_manifest_or_mark_damaged(backups.newest_undamaged.name, instance_id), instance_id, log
             )
-        try_or_log("old backups are not deleted", lambda: prune.prune_and_merge(world, primary, settings, held_lease, log), log)
+        try_prune(world, primary, settings, held_lease, grace_seconds, log)
+    try_or_log("the prune may be repeated", partial(due_checks.write_last_prune_check, settings, backups.listed_at), log)
     if not settings.backup.copy_bucket:
         update_age_file(settings, list_own_backups(primary, settings), "" if new_backup else gap, backups)
-    return BackupOutcome(gap, node, new_backup is not None)
+    return BackupOutcome(gap, node, new_backup is not None, grace_seconds)
+
+
+def try_prune_if_due(
+    world: World, primary: BackupRepository, settings: Settings, backups: Catalogue, log: LogCallback
+) -> NodeFacts | None:
+    """Prune without a backup, once a day, on the member that ranks first. Return this node's facts if it has pruned."""
+
+    def prune_if_due() -> NodeFacts | None:
+        if not schedule.is_prune_due(backups, due_checks.read_last_prune_check(settings)):
+            return None
+        if reason := due_checks.reason_to_defer_prune(world, settings):
+            log(f"old backups are not deleted now: {reason}")
+            return None
+        node = due_checks.read_node_if_first_in_order(world, settings)
+        if node:
+            with lease.hold_lease(world.store, settings.cluster, node.me.instance_id) as (held_lease, _):
+                try_prune(world, primary, settings, held_lease, schedule.PRUNE_GRACE_SECONDS, log)
+        due_checks.write_last_prune_check(settings, backups.listed_at)
+        return node
+
+    return try_or_log("old backups are not deleted now", prune_if_due, log)
+
+
+def try_prune(
+    world: World, primary: BackupRepository, settings: Settings, held_lease: lease.Lease, grace_seconds: float, log: LogCallback
+) -> None:
+    work = partial(prune.prune_and_merge, world, primary, settings, held_lease, log, grace_seconds=grace_seconds)
+    try_or_log("old backups are not deleted", work, log)
 
 
 def compute_overdue_and_cause(
@@ -171,7 +206,7 @@ def maintain_copies(world: World, buckets: BackupBuckets, settings: Settings, ou
     if backup_copies.is_copy_overdue(backups, copies):
         node = try_or_log("this node makes no copy", partial(due_checks.read_node_if_first_in_order, world, settings), log)
     if node is not None:
-        backup_copies.copy_backups_under_lease(world, buckets, settings, node, log, prune_copies=True)
+        backup_copies.copy_backups_under_lease(world, buckets, settings, node, log, outcome.prune_grace_seconds)
         backups = list_own_backups(buckets.primary, settings)
         copies = backup_copies.list_own_copies(buckets, settings, backups, log)
     gap = "" if outcome.backup_created else backup_copies.find_stream_gap_in_either_bucket(buckets, backups, copies, log)

@@ -107,5 +107,8 @@ class ControlStore:
         self._objects[key] = body, etag, self._clock.time
         return etag
 
+    def list(self, prefix: str) -> tuple[ListingEntry, ...]:
+        return tuple(ListingEntry(key, *stored[1:]) for key, stored in self._objects.items() if key.startswith(prefix))
+
     def get_secret(self, name: str) -> None:
         return None

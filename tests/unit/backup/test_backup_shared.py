@@ -162,6 +162,7 @@ def test_while_nothing_is_written_the_copy_is_as_young_as_its_backup(settings: S
     world: Any = SimpleNamespace(
         metadata=SimpleNamespace(is_terminating=lambda: False), store=SimpleNamespace(get=lambda key: None)
     )
+    tasks.due_checks.write_last_prune_check(settings, NOW)
     tasks.run_scheduled_backup(world, BackupBuckets.from_settings(settings, first, second), settings, lambda text: None)
     known = age_file.read_newest_backup(settings.node.state_dir)
     assert known and known.as_of == NOW, "else the alarm for old backups rings"
