@@ -287,9 +287,9 @@ class Backup(NamedTuple):
         int, Rule("how many of the newest backups are kept; if all keep_ settings are 0, zkboot deletes no backup")
     ] = 7
     keep_days: Annotated[float, Rule("every backup is kept for this many days")] = 30
-    keep_daily: Annotated[int, Rule("the last backup of each day (UTC) is kept for this many days")] = 0
-    keep_weekly: Annotated[int, Rule("the last backup of each week is kept for this many weeks")] = 0
-    keep_monthly: Annotated[int, Rule("the last backup of each month is kept for this many months")] = 0
+    keep_daily: Annotated[int, Rule("how many days (UTC) keep their last backup; the running day counts")] = 0
+    keep_weekly: Annotated[int, Rule("how many weeks keep their last backup; the running week counts")] = 0
+    keep_monthly: Annotated[int, Rule("how many months keep their last backup; the running month counts")] = 0
     stream: Annotated[
         str,
         Rule(
