@@ -28,7 +28,7 @@ from zkboot.zookeeper.protocol import four_letter_words
 LOOPBACK = "127.0.0.1"
 HEAP_BYTES_PER_FILE_BYTE = 8  # a snapshot or a log of small znodes needs that much
 COMMIT_LOG_COUNT = 500  # a server keeps so many replayed transactions in its heap; ZooKeeper allows no lower number
-HEAP_BYTES_PER_COMMIT_LOG_BYTE = 2
+HEAP_BYTES_PER_STREAM_BYTE = 2  # each write may make a znode grow, and may also be among those transactions
 JVM_OVERHEAD_BYTES = 96 * sizing.MIB  # the JVM's memory besides its heap
 MIN_LOAD_BYTES_PER_SECOND = sizing.MIB  # for small znodes, with the CPU time that a busy member leaves
 DISK_HEADROOM_BYTES = 128 * sizing.MIB  # for a new transaction log
@@ -195,8 +195,7 @@ def provision_scratch_server(
     The server is removed when the context ends. Raises InsufficientResources if disk space is short now, or if the memory is
     short even for the smallest heap.
     """
-    commit_log_bytes = min(stream_size.total_bytes, COMMIT_LOG_COUNT * stream_size.largest_record_bytes)
-    added_bytes = stream_size.created_bytes + commit_log_bytes * HEAP_BYTES_PER_COMMIT_LOG_BYTE // HEAP_BYTES_PER_FILE_BYTE
+    added_bytes = stream_size.created_bytes + stream_size.total_bytes * HEAP_BYTES_PER_STREAM_BYTE // HEAP_BYTES_PER_FILE_BYTE
     heap_bytes = compute_heap_for_backup(settings, manifest, sizing.read_total_memory_bytes(), added_bytes)
     with clean_up_before_and_after(DrillServer(settings, heap_bytes)) as server:
         require_memory_and_disk(settings, manifest, sizing.MIN_HEAP_BYTES, stream_size.total_bytes)

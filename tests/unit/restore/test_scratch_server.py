@@ -15,6 +15,7 @@ import pytest
 from tests.unit.programs import write_shell_script
 from zkboot.errors import ZkbootError
 from zkboot.restore import scratch_server
+from zkboot.restore.stream_verifier import NO_STREAM, StreamSize
 from zkboot.settings import sizing
 from zkboot.settings.keys import Aws, Node, Settings
 from zkboot.settings.sizing import MIB
@@ -72,10 +73,10 @@ class Instance:
         )
         monkeypatch.setattr(shutil, "disk_usage", lambda path: SimpleNamespace(free=10_000 * MIB))
 
-    def drill(self, backup_mib: int, growth_mib: int = 0) -> tuple[int, ZkbootError]:
+    def drill(self, backup_mib: int, growth_mib: int = 0, stream_size: StreamSize = NO_STREAM) -> tuple[int, ZkbootError]:
         """Return the heap that the scratch server got, and the error. The drill grows by `growth_mib` before the start."""
         manifest: Any = SimpleNamespace(name="NAME", uncompressed_bytes=backup_mib * MIB, files=())
-        with scratch_server.provision_scratch_server(self.settings, manifest) as server:
+        with scratch_server.provision_scratch_server(self.settings, manifest, stream_size) as server:
             os.makedirs(f"{server.data_dir}/version-2")
             self.others_mib += growth_mib
             with pytest.raises(ZkbootError) as ended:
@@ -97,6 +98,11 @@ def test_a_drill_gets_room_for_the_largest_tree_and_leaves_the_member_its_whole_
 
 def test_memory_that_is_taken_until_the_start_is_not_given_to_the_scratch_server(instance: Instance) -> None:
     assert instance.drill(backup_mib=600)[0] - instance.drill(backup_mib=600, growth_mib=1000)[0] == 1000
+
+
+def test_a_drill_gets_room_for_many_znodes_that_have_grown_since_the_backup(instance: Instance) -> None:
+    grown = StreamSize(total_bytes=1000 * MIB, largest_record_bytes=50_000, created_bytes=MIB)
+    assert instance.drill(backup_mib=1, stream_size=grown)[0] > 1.5 * 1000
 
 
 def test_a_raised_heap_leaves_a_drill_the_smallest_heap(instance: Instance) -> None:
