@@ -14,13 +14,14 @@ from contextlib import suppress
 from zkboot.errors import EXIT_DONE, EndedBySignal, UsageError, ZkbootError
 from zkboot.loop import cycle_log
 from zkboot.restore import time_parser
-from zkboot.text import format_time_with_ms, quote_for_shell
+from zkboot.text import SECONDS_PER_UNIT, format_time_with_ms, quote_for_shell
 
 # The flags that select data, by the name of their option. Messages repeat their values, in commands to be typed later.
 FIXED_FLAGS = {"before": "--before", "as_of": "--as-of"}
 TIME_OPTIONS = (*FIXED_FLAGS, "at", "since", "until")
 # A hexadecimal zxid, a time ago in small letters, and a day or a time as zkboot prints it.
 OBVIOUS_PATTERN = re.compile(r"0x\w+|[0-9]+ ?[a-z]+( ago)?|[0-9]{4}-[0-9]{2}-[0-9]{2}([T ][0-9]{2}:[0-9]{2}.*)?")
+BACKUP_NAME_PATTERN = re.compile(r"[0-9]{8}T[0-9]{6}Z")  # after --at, this may mean that backup, and not its time
 
 
 def check_times(options: Namespace) -> None:
@@ -33,8 +34,11 @@ def check_times(options: Namespace) -> None:
     if getattr(options, "as_of", None) is not None:
         time_parser.parse_time(options.as_of)
     for name in TIME_OPTIONS:
+        text = getattr(options, name, None) or ""
+        if name == "at" and BACKUP_NAME_PATTERN.fullmatch(text):
+            continue
         with suppress(UsageError):  # the command itself refuses the other flags' values
-            if reading := _describe_reading(getattr(options, name, None) or ""):
+            if reading := _describe_reading(text):
                 _print_note(options, reading)
 
 
@@ -42,12 +46,26 @@ def _describe_reading(text: str) -> str:
     zxid, timestamp = time_parser.parse_time_or_zxid(text)
     moment = max(timestamp or 0, 0)
     reading = f"{text!r} is read as {format_time_with_ms(moment) if zxid is None else f'the zxid {zxid:#x}'}"
-    if time_parser.lacks_zone(text) and (local_time := time.localtime(moment)).tm_gmtoff:
-        return (
-            f"{reading}, because a time without a zone is read as UTC; if you mean this machine's time, add"
-            f" {time.strftime('%z', local_time)} after the time of day"
-        )
+    if time_parser.lacks_zone(text) and (advice := _advise_local_offset(moment)):
+        return f"{reading}, because a time without a zone is read as UTC; if you mean this machine's time, {advice}"
     return "" if OBVIOUS_PATTERN.fullmatch(text) else reading
+
+
+def _advise_local_offset(clock_reading: float) -> str:
+    """Return which offset makes a time, which was read as UTC, mean this machine's time; "" if it needs none."""
+    earlier, later = (time.localtime(clock_reading + days * SECONDS_PER_UNIT["d"]) for days in (-1, 1))
+    fitting = {
+        time.strftime("%z", zone)
+        for zone in (earlier, later)
+        if time.localtime(clock_reading - zone.tm_gmtoff).tm_gmtoff == zone.tm_gmtoff
+    }
+    if len(fitting) == 1:
+        return "" if fitting == {"+0000"} else f"add {fitting.pop()} after the time of day"
+    problem = "that time occurs twice" if fitting else "that time does not exist"
+    return (
+        f"{problem}, because the clocks change: after the time of day, add {time.strftime('%z', earlier)} for a time before the"
+        f" change, or {time.strftime('%z', later)} for a time after it"
+    )
 
 
 def fix_relative_times(options: Namespace, now: float) -> dict[str, str]:

@@ -61,6 +61,7 @@ OTHER_OUTPUTS = (
     "พ.  4 พ.ย. 2569 23:47:05 CET",
     "Wed, 04 Nov 2026 23:47:05 +0100",
     "11/04/2026 11:47:05 PM",
+    "2026-11-04 24:00:00",  # Java's kk:mm:ss at the beginning of that day
     "04/11/26 23:47:05",
     "04.11.2026 23:47:05",
     "2026-11-04 11:47:05 PM",
@@ -249,11 +250,23 @@ def berlin(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
 
 @pytest.mark.usefixtures("berlin")
 @pytest.mark.parametrize(
-    ("typed", "offset"), [("2026-11-04 10:47", "+0100"), ("2026-07-04 10:47", "+0200"), ("2026-11-04 10:47Z", ""), ("10m", "")]
+    ("typed", "offset"),
+    [
+        ("2026-11-04 10:47", "+0100"),
+        ("2026-07-04 10:47", "+0200"),
+        ("2026-11-04 10:47Z", ""),
+        ("10m", ""),
+        ("2026-03-29 01:59", "+0100"),
+        ("2026-03-29 02:00", "exist +0100 +0200"),
+        ("2026-03-29 03:00", "+0200"),
+        ("2026-10-25 01:59", "+0200"),
+        ("2026-10-25 02:00", "twice +0200 +0100"),
+        ("2026-10-25 03:00", "+0100"),
+    ],
 )
 def test_a_time_without_a_zone_does_not_silently_pass_for_local_time(typed: str, offset: str) -> None:
     errors = run_zkboot_cli("show", "/a", "--at", typed, "--config", "/nowhere", cluster="").err
-    assert re.findall(r"read as UTC.* add (\S+)", errors) == offset.split()
+    assert re.findall(r"exist|twice|[-+]\d{4}", "".join(re.findall("read as UTC.*", errors))) == offset.split()
 
 
 @pytest.mark.parametrize(
