@@ -61,7 +61,7 @@ def find_source_cluster(buckets: BackupBuckets, settings: Settings, record: Clus
     if record.origin is None or record.origin.parent or not record.source:
         return None
     source = parse_restore_source(record.source)
-    if source.location is None:
+    if source.prefix == buckets.primary.prefix or source.location is None:
         repository = BackupRepository(buckets.primary.store, buckets.primary.location._replace(prefix=source.prefix))
         backup = repository.read_manifest(source.backup_name)
     else:

@@ -162,7 +162,7 @@ class NodeBackups:
         active_cluster.mark_inactive_cluster(self._buckets, self._settings, record, now, log)
 
     def _open_source_repository(self, source: RestoreSource) -> BackupRepository:
-        if source.location:
+        if source.prefix != self._primary.prefix and source.location:  # the cluster's own prefix may look like a URL
             return backup_locations.open_read_only_repository(self._settings, source.location)
         return BackupRepository(self._primary.store, self._primary.location._replace(prefix=source.prefix))
 

@@ -8,7 +8,15 @@ from typing import Any
 import pytest
 
 from tests.lab.servers import IDENTITY
-from tests.lab.stream import BACKUPS_PREFIX, MAX_ENTRY_BYTES, STREAMS_PREFIX, MemoryBucket, back_up_data_dir, make_repository
+from tests.lab.stream import (
+    BACKUPS_PREFIX,
+    MAX_ENTRY_BYTES,
+    STREAMS_PREFIX,
+    MemoryBucket,
+    back_up_data_dir,
+    make_node_backups,
+    make_repository,
+)
 from tests.lab.zk_data import write_snapshot
 from tests.unit import jute
 from tests.unit.stand_ins import ControlStore
@@ -107,6 +115,14 @@ def test_the_stream_is_measured_before_it_is_restored(site: Site) -> None:
     around = data_files.RECORD_HEADER_STRUCT.size + len(data_files.RECORD_END_BYTE)
     state, measured = verify_stream(search.find_restore_chain(site.repository, LATEST, IDENTITY.cluster_id))
     assert (state.last_zxid, measured) == (LAST, StreamSize(creation + sum(others), creation - around, creation))
+
+
+def test_a_source_under_an_own_prefix_that_looks_like_a_url_is_read_from_the_own_bucket(site: Site) -> None:
+    prefix = "s3://elsewhere/backups/"
+    for key, body in list(site.bucket.objects.items()):
+        site.bucket.put(key.replace(BACKUPS_PREFIX, prefix), body)
+    backups = make_node_backups(site.bucket, site.settings._replace(backup=Backup(prefix=prefix, bucket="b")))
+    assert backups.describe_backup(prefix + site.manifest.name).zxid == BACKED_UP
 
 
 def test_a_backup_that_this_server_would_damage_is_refused_before_its_archive_is_read(site: Site) -> None:
