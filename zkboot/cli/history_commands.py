@@ -58,7 +58,10 @@ def history(options: Namespace) -> int:
     "zkboot show /configs/app --at 2026-11-22T10:47:00Z --cluster orders\n"
     "zkboot show /configs/app --before 0x100000a31 --raw --cluster orders",
     ZNODE_PATH_ARGUMENT,
-    mutually_exclusive(option("--at TIME|ZXID", "use the state right after this time or transaction"), BEFORE_OPTION),
+    mutually_exclusive(
+        option("--at TIME|ZXID", "use the state right after this time or transaction, or in the backup of this name"),
+        BEFORE_OPTION,
+    ),
     option("--raw", "print only the znode's data, byte for byte"),
     *BACKUP_LOCATION_OPTIONS,
     OF_OPTION,
@@ -69,6 +72,9 @@ def show(options: Namespace) -> int:
 
     The command reads the znode's data, its ACLs and the names of its children from the bucket, and needs no server. Without --at
     or --before, it shows the newest state in the bucket. It escapes terminal control characters, unless you give --raw.
+
+    With the name of a backup after --at, the command reads exactly that backup. This works for each backup that `zkboot backups`
+    lists: also for an import, for another cluster's backup, and for one that a restore has discarded.
 
     The exit code is 1 if the znode did not exist. It is 3 if the bucket's data ends before the requested point, and the znode did
     not exist at that end.
@@ -83,7 +89,9 @@ def show(options: Namespace) -> int:
         else restore_point_parser.parse_inclusive_restore_point(options.at)
     )
     _, repository, cluster_id = open_cluster_backups(options)
-    resolved_point = search.find_restore_chain(repository, point, cluster_id)
+    resolved_point = past_znodes.find_named_backup(repository, options.at, cluster_id) or search.find_restore_chain(
+        repository, point, cluster_id
+    )
     depth = SubtreeDepth.ZNODE_ONLY if options.raw else SubtreeDepth.CHILD_NAMES
     past_znode = history_output.extract_past_znode(
         options.path, resolved_point, past_znodes.read_znodes_at(repository, resolved_point, options.path, depth)

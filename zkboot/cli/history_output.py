@@ -8,6 +8,7 @@ import json
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from zkboot.backup.repository import IMPORT_MODE
 from zkboot.cli.command_hints import NO_REWRITING, HintRewriter
 from zkboot.restore.history_reader import ZnodeEvent, ZnodeHistory
 from zkboot.restore.stream_coverage import StreamGap
@@ -53,7 +54,14 @@ def format_history(history: ZnodeHistory, below: bool, hints: HintRewriter = NO_
             answer = f"{path} did not exist from backup {backup} on."
         else:
             answer = f"{path} is not in what could be read, from backup {backup} on. It may have existed in a gap."
-        return "\n".join([answer, *describe_history_coverage(history)])
+        return "\n".join(
+            [
+                answer,
+                *describe_history_coverage(history),
+                *_suggest_unrelated_backup(history, hints),
+                *_suggest_last_seen(history, hints),
+            ]
+        )
     lines = format_table(_format_event_cells(event, below) for event in history.events)
     last_event = history.events[-1]
     if any(event.session is None for event in history.events):
@@ -64,7 +72,31 @@ def format_history(history: ZnodeHistory, below: bool, hints: HintRewriter = NO_
         audit = "With the audit log on (docs/audit.md#who-changed-a-znode)"
         logs = hints.rewrite_text("`zkboot logs --all`")
         lines.append(f"{audit}, `session={_format_session_id(last_event.session)}` in {logs} has the user and address.")
-    return "\n".join([*lines, *_suggest_restore_points(history, hints)])
+    return "\n".join([*lines, *_suggest_last_seen(history, hints), *_suggest_restore_points(history, hints)])
+
+
+def _suggest_unrelated_backup(history: ZnodeHistory, hints: HintRewriter) -> Iterator[str]:
+    if names := history.unrelated_backup_names:
+        show = hints.rewrite_text(f"zkboot show {quote_for_shell(history.path)} --at {names[-1]}")
+        yield (
+            f"Other backups ({len(names)}) are not part of this history, such as imports or those that a restore has discarded."
+            f" To read the newest of them: {show}"
+        )
+
+
+def _suggest_last_seen(history: ZnodeHistory, hints: HintRewriter) -> Iterator[str]:
+    """Yield the commands that show and restore a znode that was deleted in a gap."""
+    if not history.deleted_in_gaps:
+        return
+    path = history.deleted_in_gaps[0]
+    zxid = history.last_seen_zxid + 1
+    first = history.chain.manifest
+    # This cluster may have used the zxids of an import too.
+    is_only_in_import = first.last == history.last_seen_zxid and first.cluster_id != history.chain.stream.metadata.cluster_id
+    show = f"zkboot show {quote_for_shell(path)} " + (f"--at {first.name}" if is_only_in_import else f"--before 0x{zxid:x}")
+    yield f"As it was last seen before it was deleted in a gap: {hints.rewrite_text(show)}"
+    if not is_only_in_import:
+        yield from _suggest_restore(path, zxid, hints)
 
 
 def _suggest_restore_points(history: ZnodeHistory, hints: HintRewriter) -> Iterator[str]:
@@ -73,7 +105,8 @@ def _suggest_restore_points(history: ZnodeHistory, hints: HintRewriter) -> Itera
     def suggest(change: str, event: ZnodeEvent, zxid: int) -> Iterator[str]:
         show = f"zkboot show {quote_for_shell(event.path)} --before 0x{zxid:x}"
         yield f"As it was before {change}: {hints.rewrite_text(show)}"
-        yield from _suggest_restore(event, zxid, hints)
+        if event.cause not in EPHEMERAL_CAUSES:  # no restore brings an ephemeral znode back
+            yield from _suggest_restore(event.path, zxid, hints)
 
     last_event = history.events[-1]
     is_last_deletion = history.last_deletion is not None and history.last_deletion[0] == last_event
@@ -97,13 +130,13 @@ def _suggest_restore_points(history: ZnodeHistory, hints: HintRewriter) -> Itera
     yield from suggest(change, deletion, found.first_zxid)
 
 
-def _suggest_restore(event: ZnodeEvent, zxid: int, hints: HintRewriter) -> Iterator[str]:
-    """Yield `restore --path` if it fits. It reads only the cluster's first bucket, and brings no ephemeral znode back."""
+def _suggest_restore(path: str, zxid: int, hints: HintRewriter) -> Iterator[str]:
+    """Yield `restore --path` if it fits. It reads only the cluster's first bucket."""
     from zkboot.restore.subtree_restore import PROTECTED_PATHS, format_restore_command, is_in_any_subtree
 
     reads_elsewhere = hints.location_flags or hints.copies
-    if not (reads_elsewhere or event.cause in EPHEMERAL_CAUSES or is_in_any_subtree(event.path, PROTECTED_PATHS)):
-        yield f"To bring that back, with its subtree: {hints.rewrite_text(format_restore_command(event.path, zxid))}"
+    if not (reads_elsewhere or is_in_any_subtree(path, PROTECTED_PATHS)):
+        yield f"To bring that back, with its subtree: {hints.rewrite_text(format_restore_command(path, zxid))}"
 
 
 def _count(number: int, noun: str) -> str:
@@ -125,6 +158,7 @@ def describe_history_coverage(history: ZnodeHistory) -> list[str]:
     if history.unread_backup_count:
         lines.append(
             f"Older backups ({history.unread_backup_count}) were not read, because the stream does not reach back to them."
+            " To read them too, add --since 1970-01-01T00:00Z."
         )
     until = (
         f"The bucket has all {'other ' if history.gaps else ''}changes up to {format_duration(history.chain.age_seconds)} ago."
@@ -188,8 +222,10 @@ def format_znode_text(past_znode: PastZnode) -> str:
     )
     doubts = "".join(f"\n{sentence}" for sentence in describe_doubts(past_znode.restore_point))
     path = escape_unprintable(past_znode.path)
-    age = format_duration(past_znode.restore_point.age_seconds)
-    position = f"after transaction 0x{past_znode.restore_point.last_zxid:x}{when} (the data is {age} old){doubts}"
+    chain = past_znode.restore_point
+    age = format_duration(chain.age_seconds)
+    age = f"imported {age} ago" if chain.manifest.mode == IMPORT_MODE and not chain.spans else f"the data is {age} old"
+    position = f"after transaction 0x{chain.last_zxid:x}{when} ({age}){doubts}"
     if past_znode.znode is None:
         return f"{path} did not exist {position}"
     stat = past_znode.znode.stat

@@ -2,6 +2,7 @@
 
 import os
 from argparse import Namespace
+from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -31,6 +32,7 @@ from zkboot.cli.repair_commands import NEW_GENERATION_OPTIONS, run_new_generatio
 from zkboot.errors import EXIT_DONE, UsageError
 from zkboot.restore import execution, plans, restore_point_parser
 from zkboot.settings.keys import Settings
+from zkboot.text import quote_for_shell
 
 if TYPE_CHECKING:
     from zkboot.loop.cycle import CycleLogger
@@ -216,15 +218,43 @@ def _export_to_folder(options: Namespace) -> int:
     return EXIT_DONE
 
 
+def _advise_on_named_backup(options: Namespace, settings: Settings) -> str:
+    """Return what to type for one path of a backup. A zxid stands for the backup only if the search finds that same backup."""
+    from zkboot.restore import source_selection, subtree_restore
+    from zkboot.stream import search
+
+    _, repository = open_selected_repository(options)
+    repository.list_backups().require_backup(options.name)
+    with repository.advise_on_damage(options.name):
+        manifest = repository.read_manifest(options.name)
+    if not repository.read_only and manifest.cluster_id == source_selection.read_own_cluster_id(build_world(settings), settings):
+        with suppress(search.NoBackupBeforeRestorePoint):
+            point = restore_point_parser.parse_restore_point(hex(manifest.last + 1))
+            chain = search.find_restore_chain(repository, point, manifest.cluster_id)
+            if (chain.generation, chain.last_zxid) == (manifest.generation, manifest.last):
+                restore_path = subtree_restore.format_restore_command(options.path, manifest.last + 1)
+                return f"for the state of that backup, run `{restore_path}`"
+    return (
+        "no restore point of this cluster leads to that backup. To read the znode in it, run"
+        f" `zkboot show {quote_for_shell(options.path)} --at {options.name}`, which prints only the data if you add --raw"
+    )
+
+
 def _restore_subtree(options: Namespace, settings: Settings) -> int:
     from zkboot.restore import subtree_restore, undo_commands
 
+    if options.name:
+        raise UsageError("--path needs --before, and takes no backup's name", _advise_on_named_backup(options, settings))
     if options.before is None:
         raise UsageError("--path needs --before", "add a time such as --before '10m ago'; `zkboot history PATH` has the changes")
     if options.abort or options.replace_live or options.adopt_cluster_id:
         raise UsageError("--path does not work with --abort, --replace-live or --adopt-cluster-id")
     if options.place is not None or options.as_of is not None or options.of is not None or options.planned_move:
-        raise UsageError("--path uses the cluster's own backups:", "remove --from, --as-of, --of and --planned-move")
+        raise UsageError(
+            "--path uses the cluster's own backups:",
+            "remove --from, --as-of, --of and --planned-move. To read the znode in another backup, run"
+            f" `zkboot show {quote_for_shell(options.path)} --at NAME` with a name that `zkboot backups` lists",
+        )
     path = subtree_restore.validate_path(options.path)
     node_world = build_world(settings)
     with report_nothing_done_on_signal():

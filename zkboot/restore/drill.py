@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from zkboot import files
 from zkboot.backup.manifest import DIFFERS_SUFFIX, DRILLED_SUFFIX, VERIFIED_SUFFIX, Manifest
-from zkboot.backup.repository import BackupRepository
+from zkboot.backup.repository import IMPORT_MODE, BackupRepository
 from zkboot.backup.sequence_verifier import require_compatible_settings
 from zkboot.backup.verify import LogCallback, format_size_and_rate
 from zkboot.errors import DamagedData, UnknownFact, ZkbootError
@@ -363,8 +363,10 @@ def describe_passed_drill(
         if loaded_tree.digest and expected_tree.digest
         else "no digest confirmed"
     )
+    # The age of an import says when it was made, and not how old its data is.
+    age_clause = "" if manifest.mode == IMPORT_MODE else f", the data is {format_duration(age_seconds)} old"
     return (
         f"drilled {manifest.name}: a server started from it{stream_clause} holds {loaded_tree.znode_count} znodes, "
         f"{digest}; restoring took {format_duration(timings.total_seconds)} ({format_duration(timings.start_seconds)} to start; "
-        f"{format_size_and_rate(manifest, timings.unpack_seconds)}), the data is {format_duration(age_seconds)} old"
+        f"{format_size_and_rate(manifest, timings.unpack_seconds)}){age_clause}"
     )

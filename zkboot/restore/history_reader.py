@@ -58,6 +58,8 @@ class ZnodeHistory(NamedTuple):
     unread_backup_count: int = 0  # the backups that are older than the chain's backup
     # The znode's own last deletion, or else the last event if it is a deletion, with the deletions that led up to it.
     last_deletion: tuple[ZnodeEvent, RecursiveDelete] | None = None
+    last_seen_zxid: int = 0  # the last transaction after which the first of `deleted_in_gaps` is known to have existed
+    unrelated_backup_names: tuple[str, ...] = ()  # the backups that are not part of this history
 
     @property
     def is_complete(self) -> bool:
@@ -103,10 +105,15 @@ def _read_history(
                         _name_cause(header),
                     )
                 )
-    deleted: set[str] = set()
-    for backup in covered.backups_after_gaps:
+    last_seen_zxids: dict[str, int] = {}  # of the znodes that were deleted in a gap
+    previous_zxid = chain.manifest.last
+    for backup in covered.backups_of_gaps:
         znodes = past_znodes.read_subtree_from_backup(repository, backup, path, depth).znodes
-        deleted |= _find_paths_expected_in_backup(events, backup) - znodes.keys()
+        gap_start = min(gap.after_zxid for gap in covered.gaps if gap.last_zxid > previous_zxid)
+        for name, changed_zxid in _find_znodes_expected_in_backup(events, backup).items():
+            if name not in znodes and last_seen_zxids.get(name, -1) < changed_zxid:
+                last_seen_zxids[name] = max(previous_zxid, gap_start, changed_zxid)
+        previous_zxid = backup.last
         inferred_events = {event for name, znode in znodes.items() for event in _infer_events_from_stat(name, znode)} - set(
             events
         )
@@ -115,8 +122,17 @@ def _read_history(
         )
         events.sort(key=lambda event: event.zxid)  # stable, so the changes of one transaction keep their order
     events = [event for event in events if since.is_reached_at(event.zxid, event.timestamp)]
+    deleted = tuple(sorted(last_seen_zxids))
     history = ZnodeHistory(
-        path, tuple(events), chain, since, None, covered.gaps, tuple(sorted(deleted)), covered.unread_backup_count
+        path,
+        tuple(events),
+        chain,
+        since,
+        gaps=covered.gaps,
+        deleted_in_gaps=deleted,
+        unread_backup_count=covered.unread_backup_count,
+        last_seen_zxid=last_seen_zxids[deleted[0]] if deleted else 0,
+        unrelated_backup_names=covered.unrelated_backup_names,
     )
     return _with_last_deletion(history)
 
@@ -144,10 +160,10 @@ def _without_counting_children(header: TransactionHeader, changes: Sequence[Znod
     return [change for change in changes if change.path not in counting]
 
 
-def _find_paths_expected_in_backup(events: Iterable[ZnodeEvent], backup: Manifest) -> set[str]:
-    """Return the paths that a backup should have, if these events were all that happened before it."""
-    last_actions = {event.path: event.action for event in events if event.zxid <= backup.last}
-    return {path for path, action in last_actions.items() if action != "deleted"}
+def _find_znodes_expected_in_backup(events: Iterable[ZnodeEvent], backup: Manifest) -> dict[str, int]:
+    """Return the paths that a backup should have if these events were all that happened before it, each with its last zxid."""
+    last_events = {event.path: event for event in events if event.zxid <= backup.last}
+    return {path: event.zxid for path, event in last_events.items() if event.action != "deleted"}
 
 
 def _read_changes_leading_to(chain: RestoreChain, deletion: ZnodeEvent) -> Iterator[tuple[TransactionHeader, ZnodeChange]]:

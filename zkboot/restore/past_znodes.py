@@ -7,12 +7,35 @@ from typing import BinaryIO, cast
 
 from zkboot.backup import progress, tarball
 from zkboot.backup.gzip_stream import FAST_ZLIB
-from zkboot.backup.manifest import Manifest
-from zkboot.backup.repository import BackupRepository
+from zkboot.backup.manifest import Manifest, is_backup_name
+from zkboot.backup.repository import IMPORT_MODE, BackupRepository
 from zkboot.errors import DamagedData
-from zkboot.stream import point_in_time, replay
+from zkboot.stream import point_in_time, reach, replay
 from zkboot.zookeeper.file_formats import data_files, log_blocks
 from zkboot.zookeeper.file_formats.znode_tree import Subtree, SubtreeDepth, Znode
+
+
+def find_named_backup(repository: BackupRepository, name: str | None, cluster_id: str) -> point_in_time.RestoreChain | None:
+    """Return the chain that is the backup of this name alone; None if there is no such backup. Raises DamagedData, UnknownFact.
+
+    The chain warns if the backup may not have the data of the cluster `cluster_id`.
+    """
+    if name is None or not is_backup_name(name):
+        return None
+    listing = repository.list_backups()
+    entry = next((entry for entry in listing.entries if entry.name == name), None)
+    if entry is None:
+        return None
+    with repository.advise_on_damage(name):
+        manifest = repository.read_manifest(name)
+    warning = ""
+    if entry.drill_differed_at:
+        warning = f"In its drill, the data of backup {name} differed from the ensemble's"
+    elif manifest.cluster_id != cluster_id:
+        warning = f"Backup {name} is " + (
+            "an import" if manifest.mode == IMPORT_MODE else f"of another cluster, {manifest.cluster_id}"
+        )
+    return reach.make_backup_only_chain(repository, (entry, manifest), listing.listed_at)._replace(warning=warning)
 
 
 def read_znodes_at(

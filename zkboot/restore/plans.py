@@ -3,6 +3,7 @@
 from typing import NamedTuple
 
 from zkboot.backup.manifest import Manifest
+from zkboot.backup.repository import IMPORT_MODE
 from zkboot.stream.point_in_time import LATEST, RestorePoint
 from zkboot.text import format_duration, format_size, format_time_with_ms
 
@@ -48,7 +49,9 @@ class RestorePlan(NamedTuple):
             f"{format_size(self.manifest.uncompressed_bytes)}, of cluster {self.manifest.cluster_id}{quorum_caveat}{drill_caveat}"
         )
         if self.last_zxid == self.manifest.last:
-            return f"backup {self.manifest.name} ({format_duration(self.age_seconds)} old, {details})"
+            age = format_duration(self.age_seconds)
+            age = f"imported {age} ago" if self.manifest.mode == IMPORT_MODE else f"{age} old"
+            return f"backup {self.manifest.name} ({age}, {details})"
         return f"backup {self.manifest.name} ({details}) and the stream after it, as of {format_duration(self.age_seconds)} ago"
 
     @property

@@ -3,7 +3,7 @@
 A restore needs a stream without a gap (`zkboot.stream.search`). `zkboot history` reads whatever is there, and names the gaps.
 """
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from copy import copy
 from itertools import pairwise
@@ -34,8 +34,9 @@ class StreamCoverage(NamedTuple):
 
     chain: RestoreChain
     gaps: tuple[StreamGap, ...] = ()
-    backups_after_gaps: tuple[Manifest, ...] = ()  # the first backup after each gap, oldest first
-    unread_backup_count: int = 0  # the backups before the chain's backup; 0 if that backup is from before `since`
+    backups_of_gaps: tuple[Manifest, ...] = ()  # the backups within each gap and the first one after it, oldest first
+    unread_backup_count: int = 0  # the backups before the chain's backup; 0 with `since`
+    unrelated_backup_names: tuple[str, ...] = ()  # the undamaged backups from which the chain's end does not descend
 
 
 def find_stream_coverage(repository: BackupRepository, cluster_id: str, since: RestorePoint = LATEST) -> StreamCoverage:
@@ -50,20 +51,26 @@ def find_stream_coverage(repository: BackupRepository, cluster_id: str, since: R
         return StreamCoverage(restorable)
     backups = list(routes)
     stream = routes[backups[0]].stream
-    backup_before_since = _find_backup_before(repository, cluster_id, since, backups)
-    first_backup = backup_before_since or _find_oldest_backup_with_stream(stream, backups)
+    if since == LATEST:
+        first_backup = _find_oldest_backup_with_stream(stream, backups)
+    else:
+        first_backup = _find_backup_before(repository, cluster_id, since, backups) or backups[0]
     spans, gaps = _split_into_spans_and_gaps(stream, first_backup[1].last, routes[first_backup].spans)
     gaps = [
         gap._replace(began_at=stream.read_timestamp(gap.after_zxid), ended_at=stream.read_timestamp(gap.last_zxid + 1))
         for gap in gaps
     ]
     gaps = [gap for gap in gaps if since.is_reached_at(gap.last_zxid, gap.ended_at or inf)]
-    following = (next((later for _, later in backups if later.last >= gap.last_zxid), None) for gap in gaps)
+    of_gaps = {manifest for gap in gaps for manifest in _iter_backups_of_gap(backups, gap)}
+    related_names = {entry.name for entry, _ in backups}
     return StreamCoverage(
         reach.start_at(end, first_backup, stream, spans),
         tuple(gaps),
-        tuple(dict.fromkeys(filter(None, following))),
-        0 if backup_before_since else backups.index(first_backup),
+        tuple(manifest for _, manifest in backups if manifest in of_gaps),
+        backups.index(first_backup) if since == LATEST else 0,
+        tuple(
+            entry.name for entry in repository.list_backups().entries if entry.name not in related_names and not entry.damaged_at
+        ),
     )
 
 
@@ -127,6 +134,15 @@ def _find_backup_before(
             name = search.find_restore_chain(repository, since, cluster_id).entry.name
             return next((backup for backup in reversed(backups) if backup[0].name <= name), None)
     return None
+
+
+def _iter_backups_of_gap(backups: Sequence[BackupWithManifest], gap: StreamGap) -> Iterator[Manifest]:
+    """Yield the backups that end within a gap, and then the first backup that has the whole gap."""
+    for _, manifest in backups:
+        if manifest.last > gap.after_zxid:
+            yield manifest
+        if manifest.last >= gap.last_zxid:
+            return
 
 
 def _find_oldest_backup_with_stream(stream: Stream, backups: Sequence[BackupWithManifest]) -> BackupWithManifest:

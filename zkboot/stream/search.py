@@ -254,5 +254,6 @@ def _make_no_backup_error(
             f"no backup is left from which the stream of cluster {cluster_id} continues{unused}", next_step
         )
     return NoBackupBeforeRestorePoint(
-        f"no backup of cluster {cluster_id} is from before {restore_point.text}{unused}", "zkboot backups lists them all"
+        f"no backup of cluster {cluster_id} is from before {restore_point.text}{unused}",
+        "zkboot backups lists them all, and `zkboot show PATH --at NAME` reads a znode in any of them",
     )

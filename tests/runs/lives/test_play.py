@@ -1,5 +1,6 @@
 """A sample of lives keeps every rule, and the oracle notices a zkboot that breaks one."""
 
+import re
 import subprocess
 import sys
 from collections import Counter
@@ -24,10 +25,11 @@ def test_a_sample_keeps_every_rule() -> None:
         assert not outcome.violation, f"`make lives SEED={seed}` tells the story"
         counts += outcome.counts
     assert counts["exact answers"] > 2 * (counts["refusals"] + counts["answers with a gap"])
+    assert {"longer histories", "deletions in gaps", "backups read by name"} <= counts.keys()
     assert {"prunes", "moves", "lossless restores", "failed drills", "ambiguous times", "later numbers"} <= counts.keys()
 
 
-@pytest.mark.parametrize("seed", (291, 684, 2544, 5252, 5746, 5761, 6097, 7648, 7767, 9548))
+@pytest.mark.parametrize("seed", (100, 291, 684, 2544, 5252, 5746, 5761, 6097, 7648, 7767, 9548))
 def test_a_life_that_has_found_a_fault_keeps_every_rule(seed: int) -> None:
     assert not play(draw_plot(seed)).violation, f"`make lives SEED={seed}` tells the story"
 
@@ -42,6 +44,23 @@ def test_the_advice_about_a_damaged_backup_is_obeyed() -> None:
 
     outcome = play(Plot(Shape(), (Step(events.writes), Step(damage_newest_backup))))
     assert not outcome.violation and outcome.counts["obeyed advice"] and outcome.counts["exact answers"]
+
+
+def test_one_path_of_each_listed_backup_can_be_reached_by_what_the_refusal_says() -> None:
+    advised = []
+
+    def ask_for_each_backup(life: Life, random: Random) -> None:
+        for name, backup in life.oracle.backups.items():
+            refusal = life.type(f"restore {name} --path /")
+            ((command, point),) = re.findall(r"`zkboot (restore --path /|show /) (--\w+ \w+)`", refusal.text)
+            (shown,) = life.type(f"show / {point}").objects
+            assert shown["zxid"] == hex(backup.state.zxid) and not shown["gap"]
+            assert shown["warning"] or backup.cluster_id == life.cluster.id
+            advised.append(command.split()[0])
+
+    actions = (events.import_foreign_data, events.busy_day, events.restore, events.busy_day, ask_for_each_backup)
+    assert not play(Plot(Shape(), tuple(map(Step, actions)))).violation
+    assert set(advised) == {"restore", "show"}
 
 
 def test_a_seed_always_gives_the_same_life() -> None:

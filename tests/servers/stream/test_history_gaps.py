@@ -111,6 +111,9 @@ def test_backups_that_have_outlived_their_stream_are_named_and_read_on_request(s
     assert "Older backups (1) were not read" in history_output.format_history(story.read("/doomed", streamed), below=False)
     asked = story.read("/doomed", streamed, restore_point_parser.parse_restore_point(hex(story.first.last + 1)))
     assert asked.deleted_in_gaps == ("/doomed",) and not asked.is_complete
+    long_ago = story.read("/doomed", streamed, restore_point_parser.parse_restore_point("90d"))
+    assert long_ago.deleted_in_gaps == ("/doomed",)
+    assert f"restore --path /doomed --before {story.first.last + 1:#x}" in history_output.format_history(long_ago, below=False)
 
 
 def test_the_exit_code_tells_unknown_from_absent(

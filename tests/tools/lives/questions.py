@@ -3,6 +3,7 @@
 import base64
 import re
 from itertools import takewhile
+from math import inf
 from pathlib import Path
 from random import Random
 
@@ -12,7 +13,7 @@ from tests.tools.lives.judge import Question
 from tests.tools.lives.life import Answer, Life
 from tests.tools.lives.member import list_files
 from tests.tools.lives.oracle import require
-from tests.tools.lives.stores import HOUR, MINUTE
+from tests.tools.lives.stores import BIRTH, DAY, HOUR, MINUTE
 from tests.tools.lives.tree import CREATES, DELETES, Op, State, is_in_subtree, list_children, parent_of
 from zkboot.restore import subtree_restore
 from zkboot.text import format_time_with_ms
@@ -48,6 +49,10 @@ def show_at(life: Life, random: Random, question: Question) -> None:
     (shown,) = answer.objects
     state = judge.find_state(question, int(shown["zxid"], 16))
     judge.judge_state(life, question, answer, state, shown["gap"])
+    _judge_shown_znode(shown, state, path)
+
+
+def _judge_shown_znode(shown: dict[str, object], state: State, path: str) -> None:
     expected: dict[str, object] = {"data": None}
     if znode := state.tree.get(path):
         expected = {
@@ -66,14 +71,43 @@ def show_at(life: Life, random: Random, question: Question) -> None:
 def history(life: Life, random: Random) -> None:
     question = judge.draw_place(life, random)
     since = judge.draw_point(question, random) if random.random() < 0.5 else question
-    history_since(life, question, since, random.choice(("/", "/", "/a")))
+    top = random.choice(("/", "/", "/a"))
+    answer = history_since(life, question, since, top)
+    _require_no_less_since_earlier(life, question, since, top, answer, random)
 
 
-def history_since(life: Life, question: Question, since: Question, top: str) -> None:
+def _require_no_less_since_earlier(
+    life: Life, question: Question, since: Question, top: str, later: Answer, random: Random
+) -> None:
+    """Ask again from an earlier time, which may be before all backups. The answer must have all findings of the `later` one."""
+    start = random.uniform(min(BIRTH - DAY, since.time), since.time) if since.time < inf and random.random() < 0.5 else 0.0
+    earlier = history_since(life, question, question._replace(point=format_time_with_ms(start), time=start), top)
+    if later.error or earlier.error or later.result.chain.last_zxid != earlier.result.chain.last_zxid:
+        return
+    life.counts["longer histories"] += 1
+    missing = _list_findings(later) - _list_findings(earlier)
+    require(not missing, "shorter history", f"since {format_time_with_ms(start)}, it lacks {sorted(missing)[:1]}")
+
+
+def _list_findings(answer: Answer) -> set[tuple[str, str, str]]:
+    """Return the changes that a history names. A deletion is also given without its zxid, which a gap hides."""
+    changes = {(event["path"], event["event"], event["zxid"]) for event in answer.objects}
+    deleted = {*answer.result.deleted_in_gaps, *(path for path, action, _ in changes if action == "deleted")}
+    return changes | {(path, "deleted", "") for path in deleted}
+
+
+def _obey_advice_on_deleted_znode(life: Life, answer: Answer) -> None:
+    if advice := re.search("deleted in a gap: zkboot (show .*)", answer.text):
+        life.counts["deletions in gaps"] += 1
+        shown = life.ask(advice[1])
+        require(shown.error or shown.objects[0]["kind"], "useless advice", "the znode is not there")
+
+
+def history_since(life: Life, question: Question, since: Question, top: str) -> Answer:
     """Require that each listed change is true, and that each other change is in a named gap or before the first backup."""
     answer = life.ask(f"history {top} --below{since.flags('--since')}")
     if judge.is_rightly_refused(life, question, answer):
-        return
+        return answer
     chain = answer.result.chain
     end = judge.find_state(question, chain.last_zxid)
     judge.judge_state(life, question, answer, end, chain.gap_reason)
@@ -90,6 +124,8 @@ def history_since(life: Life, question: Question, since: Question, top: str) -> 
             is_readable = state in in_lineage and state in holdings.streamed and holdings.can_restore(state.parent)
             require(not is_readable, "needless gap", f"history omits {min(omitted)}")
     require(not unexplained, "wrong history", f"{sorted(unexplained)[:1]} is not in the past of {end}")
+    _obey_advice_on_deleted_znode(life, answer)
+    return answer
 
 
 def _is_since(life: Life, since: Question, state: State) -> bool:
@@ -129,6 +165,22 @@ def backups(life: Life, random: Random) -> None:
             require(holdings.can_restore(end), "wrong listing", f"the stream does not reach {end}")
             if stream["age"] is not None:
                 judge.judge_age(life, question, end, stream["age"])
+    if rows:
+        _show_in_backup(life, random, question, random.choice(sorted(rows)))
+
+
+def _show_in_backup(life: Life, random: Random, question: Question, name: str) -> None:
+    """Require that a listed backup can be read by its name, whoever made it, and whatever has happened since."""
+    backup = life.oracle.backups[name]
+    path = random.choice(sorted(backup.state.tree))
+    answer = life.ask(f"show {path} --at {name}{question.flags()}")
+    if answer.error:
+        intact = life.oracle.find_holdings(question.bucket, backup.cluster_id).backups
+        require(backup not in intact, "needless refusal", f"the bucket has {backup}")
+        return
+    life.counts["backups read by name"] += 1
+    require(answer.objects[0]["zxid"] == hex(backup.state.zxid), "wrong data", f"{name} has {backup.state}")
+    _judge_shown_znode(answer.objects[0], backup.state, path)
 
 
 def drill(life: Life, random: Random) -> None:

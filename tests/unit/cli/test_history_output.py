@@ -16,7 +16,7 @@ AT: Any = SimpleNamespace(
     gap_reason="",
     warning="",
     age_seconds=4.0,
-    manifest=SimpleNamespace(name="20261124T031502Z"),
+    manifest=SimpleNamespace(name="20261124T031502Z", mode="hot"),
 )
 STAT = Stat(1, 2, 1_795_492_000_000, 1_795_492_001_000, 3, 0, 0, 0, 1)
 CLEAR = "\x1b[2J"
