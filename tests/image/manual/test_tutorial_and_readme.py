@@ -22,6 +22,7 @@ NAME = "zk.orders.internal"
 ANSWERS = {"Enter a value: ": "yes", "to go on: ": "tutorial"}
 READING = ("zkboot status", "zkboot logs", "zkboot history")
 FAULT = re.compile(r"(?im)^.*(?:warn|error|exception|fail(?:ed|ure)|cannot|degraded|unexpected).*$")
+TROUBLE = re.compile(r"(?m)^.*(?:its data with it|troubleshooting\.md|Failed with result|refused: .* meanwhile).*$")
 README = CHECKOUT / "README.md"
 
 
@@ -165,3 +166,6 @@ def test_the_readme(terminal: Terminal) -> None:
     assert "Created /hello" in write and "Created /hello" in reader.follow(write)
     with ensemble.client(reader.own[NAME]) as client:
         assert client.get("/hello")[0] == b"world"
+    reader.follow(scale.replace("--desired-capacity 5", "--desired-capacity 3"))
+    shown = terminal.type("zkboot logs --cluster orders")
+    assert shown.count("this member has left") >= 2 and not TROUBLE.findall(shown)
