@@ -20,6 +20,7 @@ from zkboot.node_protocols import (
     ServerApi,
     TlsApi,
 )
+from zkboot.policy.dns_names import LEND_TO_ANY_MEMBER, NameLending
 from zkboot.policy.dns_ownership import AddressHolder
 
 
@@ -206,7 +207,9 @@ class IncompleteSearch(UnknownFact):
 class DnsRecords:
     """The members' DNS records. This base class serves a cluster without DNS records."""
 
-    def update_records(self, serving_addresses: dict[int, str], member_ids: frozenset[int]) -> str:
+    def update_records(
+        self, serving_addresses: dict[int, str], member_ids: frozenset[int], lending: NameLending = LEND_TO_ANY_MEMBER
+    ) -> str:
         """Point the records at these addresses, which are given by server id. `member_ids` has all members, serving or not.
 
         Return a suffix for the cycle's message if a record was changed, else "".

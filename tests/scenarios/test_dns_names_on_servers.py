@@ -1,4 +1,4 @@
-"""One name in DNS leads clients to the members, whatever becomes of these."""
+"""The names in DNS lead clients to the members, whatever becomes of these."""
 
 import socket
 import subprocess
@@ -6,18 +6,20 @@ import tempfile
 import threading
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
+from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
 import pytest
 from kazoo.client import KazooClient
 from kazoo.protocol.states import KazooState
+from moto.route53.models import Route53Backend
 
 from tests.lab.alarm_watcher import AlarmWatcher, MetricsReceiver
 from tests.lab.group import Group
 from tests.lab.region import Region
 from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, assert_no_write_lost, replace_all_machines
-from tests.lab.settings import zookeeper_home
+from tests.lab.settings import NO_STREAM, zookeeper_home
 from tests.tools.apps.lab import NAME, hosted, records
 
 CHANGE = "route53:ChangeResourceRecordSets"
@@ -92,8 +94,36 @@ def ask(shell: subprocess.Popen[str], command: str, answer: str) -> None:
 
 def lead_to_the_members(found: dict[str, set[str]], zk: Group) -> bool:
     addresses = {server.address for server in zk.members()}
-    numbered = {address for number in (1, 2, 3) for address in found.get(f"zk-{number}.orders.internal", ())}
-    return found.get(NAME) == addresses == numbered
+    numbered = [address for number in (1, 2, 3) for address in found.get(f"zk-{number}.orders.internal", ())]
+    return found.get(NAME) == addresses and sorted(numbered) == sorted(addresses)
+
+
+@pytest.mark.slow
+def test_the_numbered_names_stay_with_their_members_through_two_patches(
+    region: Region, zone: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Each change in Route 53 is judged. A name may leave a member only together with the cluster's name."""
+    history: list[dict[str, set[str]]] = []
+    change = Route53Backend.change_resource_record_sets
+
+    def change_and_look(backend: Route53Backend, zone_id: str, changes: Any) -> None:
+        change(backend, zone_id, changes)
+        history.append({one.name.rstrip("."): set(one.records) for one in backend.zones[zone].rrsets if one.type == "A"})
+
+    monkeypatch.setattr(Route53Backend, "change_resource_record_sets", change_and_look)
+    settings = {"dns": {"zone_id": zone, "name": NAME}, "timing": {"consistency": 1}} | NO_STREAM
+    zk = region.group(3, settings=settings)
+    zk.wait_serving(3)
+    zk.wait_until(lambda: lead_to_the_members(names(region, zone), zk), "the names lead to the members")
+    del history[:-1]
+    for _ in range(2):
+        replace_all_machines(zk, settings)
+        zk.wait_until(lambda: lead_to_the_members(names(region, zone), zk), "the names lead to the new members")
+    assert len({address for found in history for address in found[NAME]}) == 9
+    for before, after in pairwise(history):
+        for name in (f"zk-{number}.orders.internal" for number in (1, 2, 3)):
+            assert set() < after[name] <= after[NAME], history
+            assert after[name] == before[name] or len(before[name]) > 1 or not before[name] <= after[NAME], history
 
 
 @pytest.mark.long

@@ -41,10 +41,15 @@ def test_the_names_follow_the_members_and_others_names_stay() -> None:
 
         first = {1: "10.0.1.4", 2: "10.0.2.4", 12: "10.0.3.4"}
         assert names.update_records(first, frozenset(first)) == f"; {NAME} now leads to 10.0.1.4, 10.0.2.4, 10.0.3.4"
-        each = {f"zk-{name}.orders.internal": {first[one]} for name, one in (*enumerate([1, 2, 12] * 2, 1), (12, 12))}
+        each = {f"zk-{name}.orders.internal": {first[one]} for name, one in (*enumerate([1, 2, 12], 1), (12, 12))}
+        each |= {f"zk-{free}.orders.internal": set(first.values()) for free in (4, 5, 6)}
         assert listed() == {NAME: set(first.values()), **each}
         assert (names.update_records(first, frozenset(first)), names.update_records({}, frozenset(first))) == ("", "")
         assert found.calls(CHANGE) == 1, "nothing has changed, so nothing is written"
+
+        patched = {2: "10.0.2.4", 12: "10.0.3.4", 13: "10.0.1.6"}
+        Route53MemberNames(found.settings._replace(dns=Dns(zone, NAME))).update_records(patched, frozenset(patched))
+        assert [listed()[f"zk-{number}.orders.internal"] for number in (1, 2, 3)] == [{patched[one]} for one in (13, 2, 12)]
 
         later = {2: "10.0.2.4", 3: "10.0.1.5"}
         names.update_records(later, frozenset(later))

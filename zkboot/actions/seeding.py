@@ -18,6 +18,7 @@ from zkboot.actions.state_writes import (
     claim_server_id,
     replace_observed_record,
     report_joining,
+    require_free_server_id,
     require_record_unchanged,
     update_record_with_retry,
     write_own_report_as_step,
@@ -78,7 +79,7 @@ def create_cluster(context: ActionContext) -> str | None:
         started=False,
         created=old_record.created if old_record else (),
         zk_epoch=old_record.zk_epoch + EPOCHS_PER_GENERATION if old_record else 0,
-        members={context.settings.ensemble.id_offset + 1: build_own_claim(context, old_record.members if old_record else {})},
+        members={require_free_server_id(context.settings): build_own_claim(context, old_record.members if old_record else {})},
     )
     if old_record:
         replace_observed_record(context, new_record, "create again")

@@ -1,6 +1,6 @@
 """This module writes the cluster record and this node's report for the actions, and claims a server id."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Set
 
 from zkboot.actions.context import ActionContext
 from zkboot.errors import StaleState, UnknownFact
@@ -8,6 +8,7 @@ from zkboot.model import Claim, ClusterRecord, DiskState, Observation, Report, R
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.lost_record import rebuild_record_from_ensemble
 from zkboot.policy.reports import build_own_report
+from zkboot.policy.server_ids import choose_server_id
 from zkboot.policy.terms import server_id_of
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
@@ -139,7 +140,7 @@ def require_record_unchanged(context: ActionContext) -> None:
 
 
 def claim_server_id(context: ActionContext) -> tuple[ClusterRecord, int]:
-    """Claim a server id for this node: its former id, else the lowest free id. Return the record and the id.
+    """Claim a server id for this node: its former id, else a free id. Return the record and the id.
 
     If this node had promised to stay stopped, the record is written in any case, because a higher revision ends the promise.
     """
@@ -166,12 +167,17 @@ def add_own_claim(context: ActionContext, record: ClusterRecord) -> ClusterRecor
         if not has_quorum or member_id in used_ids or not context.view.instance_is_terminated(member_claim.instance_id)
     }
     former_id = server_id_of(context.this_instance.instance_id, record)
-    first_id = context.settings.ensemble.id_offset + 1
-    free_ids = (i for i in range(first_id, 256) if i not in members and i not in used_ids)
-    server_id = former_id if former_id is not None else next(free_ids, None)
-    if server_id is None:
-        raise StaleState(f"waiting: no server id from {first_id} to 255 is free; lower ensemble.id_offset")
+    server_id = former_id if former_id is not None else require_free_server_id(context.settings, {*members, *used_ids})
     return record._replace(members={**members, server_id: build_own_claim(context, members, record.restart.current)})
+
+
+def require_free_server_id(settings: Settings, taken_ids: Set[int] = frozenset()) -> int:
+    """Return the id for a new member. Raises StaleState if no id is free."""
+    id_offset = settings.ensemble.id_offset
+    server_id = choose_server_id(taken_ids, id_offset, has_dns_names=bool(settings.dns.name))
+    if server_id is None:
+        raise StaleState(f"waiting: no server id from {id_offset + 1} to 255 is free; lower ensemble.id_offset")
+    return server_id
 
 
 def build_own_claim(context: ActionContext, existing_claims: Mapping[int, Claim], restarting_instance_id: str = "") -> Claim:

@@ -9,7 +9,7 @@ from zkboot.aws import instance_search
 from zkboot.aws.session import get_error_code, get_shared_clients, translate_aws_errors
 from zkboot.errors import UnknownFact
 from zkboot.policy import dns_names
-from zkboot.policy.dns_names import RecordSet
+from zkboot.policy.dns_names import LEND_TO_ANY_MEMBER, NameLending, RecordSet
 from zkboot.policy.dns_ownership import AddressHolder
 from zkboot.settings.keys import Settings
 from zkboot.world import DnsRecords
@@ -26,7 +26,9 @@ class Route53MemberNames(DnsRecords):
         self._aws = settings.aws
         self._clients = get_shared_clients(settings.aws)
 
-    def update_records(self, serving_addresses: dict[int, str], member_ids: frozenset[int]) -> str:
+    def update_records(
+        self, serving_addresses: dict[int, str], member_ids: frozenset[int], lending: NameLending = LEND_TO_ANY_MEMBER
+    ) -> str:
         """Change the records that differ from the wanted records.
 
         The records are listed on each call, because another leader may have changed them in the meantime.
@@ -34,7 +36,7 @@ class Route53MemberNames(DnsRecords):
         zone = self._dns_settings.zone_id
         name = self._dns_settings.name
         existing = self.list_member_record_sets()
-        edit = dns_names.plan_dns_changes(name, serving_addresses, member_ids, existing.keys())
+        edit = dns_names.plan_dns_changes(name, serving_addresses, member_ids, existing.keys(), lending)
         if not (edit.write or edit.delete):
             return ""
         changes = [{"Action": "DELETE", "ResourceRecordSet": existing[record_set]} for record_set in edit.delete]

@@ -9,14 +9,20 @@ from typing import NamedTuple
 from zkboot.actions.context import ActionContext
 from zkboot.actions.state_writes import report_membership_if_changed
 from zkboot.actions.terminated_instances import abandon_dead_launch_hooks, complete_dead_termination_hooks, delete_old_reports
-from zkboot.errors import UnknownFact
+from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.loop.dns_ownership import DNS_LEFT_ALONE_SUFFIX, records_belong_to_other_cluster
 from zkboot.loop.lifecycle_hooks import extend_hooks_of_dead_hosts
 from zkboot.loop.lost_acls import repair_lost_acls
 from zkboot.loop.node_state import NodeState
 from zkboot.model import Action
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.policy.housekeeping import TaskOutcome, quick_checks_may_follow, should_refresh_secrets, should_update_dns_records
+from zkboot.policy.housekeeping import (
+    TaskOutcome,
+    decide_name_lending,
+    quick_checks_may_follow,
+    should_refresh_secrets,
+    should_update_dns_records,
+)
 from zkboot.policy.restarting_members import find_servers_to_keep_in_dns
 from zkboot.policy.terminating import members_to_publish_in_dns
 from zkboot.world import World
@@ -110,10 +116,14 @@ class HousekeepingResult(NamedTuple):
 
 
 def run_housekeeping(context: ActionContext, node_state: NodeState) -> HousekeepingResult:
-    """Run the tasks that are due. A failed task does not stop the other tasks."""
+    """Run the tasks that are due. A failed task does not stop the other tasks.
+
+    An error other than UnknownFact is raised after the last task. Of several such errors, the first bug is raised.
+    """
     message_suffix = ""
     warns = False
     failures: dict[str, str] = {}
+    errors_to_raise: list[Exception] = []
     outcomes: dict[str, TaskOutcome] = {}
     for name, task in HOUSEKEEPING_TASKS.items():
         if not task.runs_when_unhealthy and context.decision.action is not Action.HEALTHY:
@@ -123,12 +133,19 @@ def run_housekeeping(context: ActionContext, node_state: NodeState) -> Housekeep
                 message_suffix += task_suffix
                 warns = warns or task.warns
             outcomes[name] = TaskOutcome.POSTPONED if isinstance(task_suffix, Postponement) else TaskOutcome.DONE
-        except UnknownFact as error:
-            failures[name] = str(error)
+        except Exception as error:
+            if not isinstance(error, UnknownFact):
+                errors_to_raise.append(error)
+            failures[name] = str(error) or type(error).__name__
             outcomes[name] = TaskOutcome.FAILED
-            message_suffix += f"; could not {name}: {error}"
+            message_suffix += f"; could not {name}: {failures[name]}"
     if context.settings.dns.name and not context.decision.change:
         record_dns_failure(node_state, context.view, failures.get(DNS_TASK_NAME, ""))
+    if errors_to_raise:
+        bugs = [error for error in errors_to_raise if not isinstance(error, ZkbootError)]
+        first_error = (bugs or errors_to_raise)[0]
+        first_error.add_note(f"housekeeping{message_suffix}")  # --debug then shows the other failures too
+        raise first_error
     is_settled = quick_checks_may_follow(outcome for name, outcome in outcomes.items() if HOUSEKEEPING_TASKS[name].urgent)
     return HousekeepingResult(message_suffix, warns or bool(failures), is_settled)
 
@@ -153,4 +170,4 @@ def update_dns_records(world: World, view: ClusterView) -> str:
     addresses = {server.id: server.address for server in members_to_publish_in_dns(view)}
     kept = find_servers_to_keep_in_dns(view)
     serving = {server_id: address for server_id, address in addresses.items() if server_id in kept}
-    return world.dns.update_records(serving, frozenset(addresses))
+    return world.dns.update_records(serving, frozenset(addresses), decide_name_lending(view))

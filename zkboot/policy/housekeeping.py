@@ -5,6 +5,8 @@ from enum import Enum, auto
 
 from zkboot.model import Action, Decision, Observation, TlsStage, Unknown
 from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.dns_names import ALWAYS_LISTED_NUMBERS, ALWAYS_PUBLISHED_NUMBERS, NameLending
+from zkboot.policy.terminating import members_to_publish_in_dns
 
 
 class TaskOutcome(Enum):
@@ -26,6 +28,25 @@ def should_refresh_secrets(observation: Observation, decision: Decision, tls_sta
 def should_update_dns_records(view: ClusterView) -> bool:
     """Whether this node maintains the DNS records. The leader does, and a terminating member to which a record still resolves."""
     return view.quorum is not None and (view.is_leader or view.observation.listed_in_dns is True)
+
+
+def decide_name_lending(view: ClusterView) -> NameLending:
+    """Return which DNS names may be lent, and to which members. While the group is unknown, no further name is lent.
+
+    The connect string has a name for each instance of the voters' group, so the observers' group borrows none.
+    """
+    assert view.quorum is not None
+    members = view.quorum.configuration.servers
+    if view.group is None:
+        return NameLending(ALWAYS_LISTED_NUMBERS, excluded_ids=frozenset(server.id for server in members))
+    member_ids = {server.id for server in members}
+    claimants = (view.make_voter_entry(server_id, claim.address) for server_id, claim in view.living_claims.items())
+    joiners = [server for server in claimants if server.id not in member_ids and not view.server_is_terminating(server)]
+    return NameLending(
+        listed_numbers=ALWAYS_PUBLISHED_NUMBERS[: max(view.group_size, len(ALWAYS_LISTED_NUMBERS))],
+        reserved_numbers=frozenset(server.id for server in (*members_to_publish_in_dns(view), *joiners)),
+        excluded_ids=frozenset(server.id for server in members if view.server_is_in_observer_group(server)),
+    )
 
 
 def quick_checks_may_follow(urgent_outcomes: Iterable[TaskOutcome]) -> bool:

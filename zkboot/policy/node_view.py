@@ -305,7 +305,12 @@ class NodeView:
 
     @cached_property
     def target_voter_count(self) -> int:
-        """The number of voters that the ensemble should have.
+        """The number of voters that the ensemble should have."""
+        return voter_count_for_capacity(self.group_size, self.observation.limits.max_voters)
+
+    @cached_property
+    def group_size(self) -> int:
+        """The number of members that the voters' group should have.
 
         The desired capacity does not count members in standby or detached ones. They still run, so they are added here. Otherwise
         the ensemble would shrink although they serve.
@@ -315,7 +320,4 @@ class NodeView:
         running = (
             i for i in self.group.instances.values() if i.id in claimed - self.observer_group_instances and i.state == "running"
         )
-        return voter_count_for_capacity(
-            self.group.desired + sum(i.lifecycle in LIFECYCLE_STATES_OUTSIDE_CAPACITY for i in running),
-            self.observation.limits.max_voters,
-        )
+        return self.group.desired + sum(i.lifecycle in LIFECYCLE_STATES_OUTSIDE_CAPACITY for i in running)

@@ -8,7 +8,7 @@ import uuid
 from collections.abc import Callable
 
 from zkboot.actions.seeding import MAX_UNSEEN_GENERATIONS, build_restore_record
-from zkboot.actions.state_writes import build_own_claim, write_own_report
+from zkboot.actions.state_writes import build_own_claim, require_free_server_id, write_own_report
 from zkboot.backup.restore_source import parse_restore_source
 from zkboot.errors import StaleState
 from zkboot.loop.fact_gathering import ObservedState, observe_cluster
@@ -85,7 +85,7 @@ def create_record_for_restore(
             records.create_record(
                 world.store,
                 settings.cluster,
-                record._replace(members={settings.ensemble.id_offset + 1: build_own_claim(context, {})}),
+                record._replace(members={require_free_server_id(settings): build_own_claim(context, {})}),
             )
     except StaleState as error:
         raise CommandRefused(

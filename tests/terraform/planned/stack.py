@@ -22,9 +22,9 @@ class HostedZone(DnsRecords):
         self.records: set[dns_names.RecordSet] = set()
         self.refuses: set[str] = set()  # "read", "write"
 
-    def update_records(self, serving_addresses: dict[int, str], member_ids: frozenset[int]) -> str:
+    def update_records(self, serving_addresses: dict[int, str], member_ids: frozenset[int], lending) -> str:
         self._ask("read")
-        edit = dns_names.plan_dns_changes(DNS_NAME, serving_addresses, member_ids, self.records)
+        edit = dns_names.plan_dns_changes(DNS_NAME, serving_addresses, member_ids, self.records, lending)
         if edit.write or edit.delete:
             self._ask("write")
         replaced = {one[:2] for one in (*edit.write, *edit.delete)}

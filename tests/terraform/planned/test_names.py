@@ -1,9 +1,10 @@
-"""No member leaves in a planned change while a DNS record leads to it."""
+"""No member leaves in a planned change while a DNS record leads to it, and no name leaves a member that stays."""
 
 import pytest
 
-from tests.terraform.planned.stack import SimulatedStack, open_simulated_stack
+from tests.terraform.planned.stack import DNS_NAME, SimulatedStack, open_simulated_stack
 from zkboot.loop.node_state import NodeState
+from zkboot.policy.dns_names import server_dns_name
 
 
 def never_name_one_that_is_away(zk: SimulatedStack) -> None:
@@ -28,6 +29,28 @@ def test_the_records_change_before_a_member_leaves() -> None:
         zk.settle()
         assert zk.hosted.addresses == {one.address for one in zk.voters()}
         assert failures(zk) == {""}
+
+
+def test_the_names_of_the_connect_string_stay_with_their_members() -> None:
+    with open_simulated_stack(2, dns=True) as zk:
+        holders: dict[str, str] = {}
+
+        def check() -> None:
+            listed = {server_dns_name(DNS_NAME, number) for number in range(1, zk.desired + 1)}
+            staying = {one.address for one in zk.staying()}
+            now = {one.name: min(one.addresses) for one in zk.hosted.records if one.name in listed and len(one.addresses) == 1}
+            if moved := [name for name in listed if holders.get(name) in staying and now.get(name) != holders[name]]:
+                zk.sim.ledger.broken(f"{moved} have left their members")
+            holders.clear()
+            holders.update(now)
+
+        zk.scale(3)
+        zk.watch = check
+        for size in (3, 5, 3, 5):
+            zk.scale(size)
+            zk.begin_refresh()
+            zk.settle()
+            assert sorted(holders.values()) == sorted(one.address for one in zk.staying())
 
 
 @pytest.mark.parametrize("what", [pytest.param("read", marks=pytest.mark.slow), "write"])

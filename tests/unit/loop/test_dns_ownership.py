@@ -36,6 +36,7 @@ class Leader(Site):
         patch.setattr("zkboot.record.store.read_reports", lambda *_: {"i-2": SimpleNamespace(address=FORMER_MEMBER)})
         patch.setattr(housekeeping_tasks, "members_to_publish_in_dns", lambda view: view.quorum.configuration.servers)
         patch.setattr(housekeeping_tasks, "find_servers_to_keep_in_dns", lambda view: view.quorum.serving)
+        patch.setattr(housekeeping_tasks, "decide_name_lending", lambda _: None)
 
     def update(self, addresses: set[str], holders: list[AddressHolder] | None, is_complete: bool = True) -> str:
         """Return the task's message. Without `holders`, the search cannot begin."""

@@ -1,14 +1,14 @@
-"""Which nodes refresh their secrets, and which housekeeping keeps the full checks going."""
+"""Which nodes refresh their secrets, which housekeeping keeps the full checks going, and what a task's error does."""
 
 from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
-from zkboot.errors import UnknownFact
+from zkboot.errors import StaleState, UnknownFact
 from zkboot.loop import housekeeping_tasks
 from zkboot.loop.dns_ownership import DNS_LEFT_ALONE_SUFFIX
-from zkboot.loop.housekeeping_tasks import DNS_TASK_NAME, HOUSEKEEPING_TASKS
+from zkboot.loop.housekeeping_tasks import DNS_TASK_NAME, HOUSEKEEPING_TASKS, HousekeepingTask
 from zkboot.model import Action, Decision, TlsStage, Unknown
 from zkboot.settings.keys import Aws, Settings
 
@@ -53,6 +53,31 @@ def test_full_checks_go_on_until_the_leader_has_written_the_dns_records(
     monkeypatch.setattr(housekeeping_tasks, "records_belong_to_other_cluster", belong_to_other_cluster)
     monkeypatch.setattr(housekeeping_tasks, "members_to_publish_in_dns", lambda _: ())
     monkeypatch.setattr(housekeeping_tasks, "find_servers_to_keep_in_dns", lambda _: ())
+    monkeypatch.setattr(housekeeping_tasks, "decide_name_lending", lambda _: None)
     world = SimpleNamespace(dns=SimpleNamespace(update_records=lambda *_: DNS_LEFT_ALONE_SUFFIX))  # the words decide nothing
     view = SimpleNamespace(quorum=SimpleNamespace(serving=()), is_leader=True)
     assert run_task(DNS_TASK_NAME, monkeypatch, Action.HEALTHY, world=world, view=view).urgent_tasks_succeeded == is_settled
+
+
+@pytest.mark.parametrize("first_error", [UnknownFact("no answer"), StaleState("another node was first")])
+def test_a_bug_in_one_task_is_raised_after_the_other_tasks(monkeypatch: pytest.MonkeyPatch, first_error: Exception) -> None:
+    def failing(error: Exception) -> HousekeepingTask:
+        def run(_: object) -> None:
+            raise error
+
+        return HousekeepingTask("", run)
+
+    done = []
+    tasks = {
+        "ask": failing(first_error),
+        "watch": failing(AttributeError("the first bug")),
+        "renew": failing(KeyError("the second bug")),
+        "clean up": HousekeepingTask("", lambda _: done.append("clean up")),
+    }
+    monkeypatch.setattr(housekeeping_tasks, "HOUSEKEEPING_TASKS", tasks)
+    context: Any = SimpleNamespace(decision=Decision(1, Action.HEALTHY, ""), settings=Settings("orders", Aws("bucket")))
+    node_state: Any = None
+    with pytest.raises(AttributeError, match="the first bug") as raised:
+        housekeeping_tasks.run_housekeeping(context, node_state)
+    assert done == ["clean up"]
+    assert "could not renew: 'the second bug'" in raised.value.__notes__[0]

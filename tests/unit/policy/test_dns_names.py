@@ -9,6 +9,7 @@ from tests.lab import iam
 from tests.lab.region import DNS_POLICY_TEMPLATE
 from zkboot.policy.dns_names import (
     ALWAYS_PUBLISHED_NUMBERS,
+    NameLending,
     RecordSet,
     all_dns_names_of_server,
     plan_dns_changes,
@@ -28,9 +29,7 @@ WHOLE = {
     a("zk-1.orders.internal", "10.0.1.4"),
     a("zk-2.orders.internal", "10.0.2.4"),
     a("zk-3.orders.internal", "10.0.3.4"),
-    a("zk-4.orders.internal", "10.0.1.4"),
-    a("zk-5.orders.internal", "10.0.2.4"),
-    a("zk-6.orders.internal", "10.0.3.4"),
+    *(a(f"zk-{number}.orders.internal", *SERVING.values()) for number in (4, 5, 6)),
     a("zk-9.orders.internal", "10.0.3.4"),
 }
 
@@ -46,7 +45,7 @@ def test_nothing_is_written_while_nothing_changes() -> None:
 def test_a_silent_member_keeps_only_a_name_that_no_client_lists_until_it_has_left() -> None:
     serving = {1: "10.0.1.4"}
     write, delete = plan_dns_changes(NAME, serving, {1, 2, 9}, WHOLE)
-    assert set(write) == {a(name, "10.0.1.4") for name in (NAME, *(server_dns_name(NAME, number) for number in (2, 3, 5, 6)))}
+    assert set(write) == {a(name, "10.0.1.4") for name in (NAME, *(server_dns_name(NAME, number) for number in range(2, 7)))}
     assert delete == ()
     assert plan_dns_changes(NAME, serving, {1}, WHOLE) == (write, (a("zk-9.orders.internal", "10.0.3.4"),))
 
@@ -55,11 +54,19 @@ def test_a_silent_member_keeps_only_a_name_that_no_client_lists_until_it_has_lef
 def test_with_any_ids_the_listed_names_lead_to_different_members_that_have_them_in_their_certificates(size: int) -> None:
     for ids in combinations(range(1, 11), size):
         written = plan_dns_changes(NAME, {one: f"10.0.0.{one}" for one in ids}, set(ids), set()).write
-        server = {one.name: int(address.split(".")[3]) for one in written for address in one.addresses}
-        listed = [server[server_dns_name(NAME, number)] for number in ALWAYS_PUBLISHED_NUMBERS]
-        assert len(set(listed[:size])) == len(listed[:size]), ids
-        assert all(server[server_dns_name(NAME, one)] == one for one in ids)
-        assert all(name in all_dns_names_of_server(NAME, one) for name, one in server.items())
+        servers = {one.name: {int(address.split(".")[3]) for address in one.addresses} for one in written}
+        listed = [servers[server_dns_name(NAME, number)] for number in ALWAYS_PUBLISHED_NUMBERS]
+        holders = [one for found in listed if len(found) == 1 for one in found]
+        assert len(set(holders)) == min(size, len(listed)), ids
+        assert all(servers[server_dns_name(NAME, one)] == {one} for one in ids)
+        assert all(name in all_dns_names_of_server(NAME, one) for name, found in servers.items() for one in found)
+
+
+def test_the_free_names_of_a_large_ensemble_leave_a_change_within_the_limit_of_route_53() -> None:
+    """A change may have 1,000 addresses, and those of an UPSERT count twice."""
+    serving = {one: f"10.0.0.{one}" for one in range(7, 231)}
+    written = plan_dns_changes(NAME, serving, serving.keys(), set(), NameLending(range(1, 4))).write
+    assert 2 * sum(len(one.addresses) for one in written) <= 1000
 
 
 def test_the_names_are_never_emptied() -> None:
