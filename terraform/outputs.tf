@@ -58,20 +58,20 @@ locals {
   dns_entries = module.objects.dns == null ? null : join(",", [
     for index in range(min(6, max(3, local.size))) : "${replace(module.objects.dns.name, "/^([^.]*)/", "$1-${index + 1}")}:${local.ports.client}"
   ])
-  client_entries = var.load_balancer ? join(",", [for _ in range(3) : local.balancer_entry]) : local.dns_entries
+  # A library divides its session timeout by the number of entries, so a single attempt cannot use all of it.
+  balancer_entries = var.load_balancer ? join(",", [for _ in range(3) : local.balancer_entry]) : null
 
-  # A Java client gives each entry an equal share of its session timeout, and has a third of that timeout left when it notices a dead
-  # host. So with three entries, one further attempt at that host ends the session. A load balancer can send the client there, and
-  # so can a numbered name that has moved since the client connected.
-  java_entries = module.objects.dns == null ? [for _ in range(12) : local.balancer_entry] : [
-    for index in range(12) : element(split(",", local.dns_entries), index)
-  ]
-  connect_advice = !var.load_balancer && module.objects.dns == null ? [] : [
-    "Give Java applications, such as Kafka and Solr, all twelve entries of this connect string:\n  ${join(",", local.java_entries)}\n",
-    var.load_balancer && module.objects.dns != null ? "Give C applications this connect string:\n  ${local.dns_entries}\n" : "",
-    "Give other applications this connect string:\n  ${local.client_entries}\n",
-    "For old libraries, Java sessions under 18 s, and clients in another VPC, see docs/clients.md#choose-the-connect-string\n",
-  ]
+  connect_advice = local.dns_entries != null && var.load_balancer ? [
+    "Give Java and C applications, such as Kafka and Solr, dns_connect_string:\n  ${local.dns_entries}\n",
+    "Give other applications load_balancer_connect_string:\n  ${local.balancer_entries}\n",
+    "For kazoo, old libraries, and clients in another VPC, see docs/clients.md#choose-the-connect-string\n",
+    ] : local.dns_entries != null ? [
+    "Give Java and C applications, such as Kafka and Solr, dns_connect_string:\n  ${local.dns_entries}\n",
+    "Other libraries need `load_balancer = true`, or some code: see docs/clients.md#addresses-change\n",
+    ] : var.load_balancer ? [
+    "Give applications that do not use Java load_balancer_connect_string:\n  ${local.balancer_entries}\n",
+    "Java applications need the argument `dns`, or a longer string: see docs/clients.md#java-without-dns\n",
+  ] : []
 }
 
 output "connect_string" {
@@ -79,20 +79,25 @@ output "connect_string" {
   value       = var.load_balancer ? local.balancer_entry : module.objects.dns != null ? "${module.objects.dns.name}:${local.ports.client}" : null
 }
 
-output "java_connect_string" {
-  description = "The load balancer's name three times, or else `dns_connect_string`. It is for kazoo, go-zookeeper and other libraries. Despite its name, Java clients need the longer string in `what_next`: see docs/clients.md."
-  value       = local.client_entries
+output "dns_connect_string" {
+  description = "The connect string for Java and C applications: the numbered names of `dns`. Without `dns`, this output is null."
+  value       = local.dns_entries
 }
 
-output "dns_connect_string" {
-  description = "The numbered names of `dns`: the connect string for C, and for clients with a quick failover. For Java, `what_next` repeats these names to twelve entries."
-  value       = local.dns_entries
+output "load_balancer_connect_string" {
+  description = "The connect string for kazoo, go-zookeeper and other libraries: the load balancer's name three times. Without `load_balancer`, this output is null."
+  value       = local.balancer_entries
+}
+
+output "java_connect_string" {
+  description = "The former name of `load_balancer_connect_string`. Without `load_balancer`, it has the value of `dns_connect_string`."
+  value       = var.load_balancer ? local.balancer_entries : local.dns_entries
 }
 
 # Terraform prints the outputs by the alphabet, so this name puts it after the long ones. They cannot be hidden as `sensitive`:
 # that would spread to each configuration that uses them.
 output "what_next" {
-  description = "The next steps after the apply, with the connect string for each library."
+  description = "The next steps after the apply, with the connect strings."
   value = join("", concat(
     ["The instances may still be booting. Wait until they serve:\n  zkboot status --cluster ${local.cluster} --region ${local.region} --wait\n"],
     local.connect_advice,

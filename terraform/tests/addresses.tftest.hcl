@@ -90,9 +90,12 @@ run "without_a_load_balancer" {
   expect_failures = [var.load_balancer_addresses]
 }
 
-run "without_dns_java_gets_more_repeats" {
+run "without_dns_java_is_sent_to_the_manual" {
   assert {
-    condition     = flatten(regexall("Give Java .*\n  (.*)", output.what_next)) == [join(",", [for _ in range(12) : output.connect_string])]
+    condition = (
+      output.dns_connect_string == null && strcontains(output.what_next, "docs/clients.md#java-without-dns") &&
+      flatten(regexall("Give .*\n  (.*)", output.what_next)) == [output.load_balancer_connect_string]
+    )
     error_message = "with three repeats, one attempt at a dead host ends a Java client's session"
   }
 }

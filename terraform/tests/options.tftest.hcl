@@ -239,6 +239,11 @@ run "with_everything_asked_for" {
   }
 
   assert {
+    condition     = output.load_balancer_connect_string == null && flatten(regexall("Give .*\n  (.*)", output.what_next)) == [output.dns_connect_string]
+    error_message = "without a load balancer, the apply prints only the numbered names"
+  }
+
+  assert {
     condition = (
       aws_vpc_security_group_ingress_rule.prometheus_groups["prometheus"].from_port == 7070 &&
       aws_vpc_security_group_ingress_rule.prometheus_ranges["10.0.9.0/24"].to_port == 7070 &&
@@ -613,11 +618,12 @@ run "with_a_name_for_clients" {
   assert {
     condition = (
       output.dns_connect_string == "zk-1.orders.internal:12181,zk-2.orders.internal:12181,zk-3.orders.internal:12181" &&
-      flatten(regexall("Give Java .*\n  (.*)", output.what_next)) == [join(",", [for _ in range(4) : output.dns_connect_string])] &&
-      flatten(regexall("Give C .*\n  (.*)", output.what_next)) == [output.dns_connect_string] &&
-      flatten(regexall("Give other .*\n  (.*)", output.what_next)) == [output.java_connect_string]
+      output.load_balancer_connect_string == output.java_connect_string &&
+      regexall("Give (Java and C|other) .*\n  (.*)", output.what_next) == tolist([
+        tolist(["Java and C", output.dns_connect_string]), tolist(["other", output.load_balancer_connect_string])
+      ])
     )
-    error_message = "the apply advises the numbered names for Java, and the load balancer for other libraries"
+    error_message = "the apply advises the numbered names for Java and C, and the load balancer for other libraries"
   }
 
   assert {

@@ -314,3 +314,10 @@ def test_the_image_is_found_by_the_name_that_packer_gives_it() -> None:
 def test_packer_writes_the_manifest_where_terraform_is_told_to_look() -> None:
     assert ' : "${local.root}/build/ami.json"' in IMAGE.read_text()
     assert "build/ami.json" in as_text(dict(hcl_blocks("variable"))["ami"])
+
+
+def test_the_readme_and_the_examples_pass_on_the_outputs_that_the_manual_sends_its_reader_to() -> None:
+    calls = [CHECKOUT / "README.md", *MODULE_DIR.glob("examples/**/main.tf")]
+    for path in (path for path in calls if path.parent.name not in ("pipeline", "copy")):  # the pipeline passes on all outputs
+        passed = re.findall(r'(?s)output "(\w+)" \{[^}]*= module\.\w+\.\1\b', path.read_text(encoding="utf-8"))
+        assert {"dns_connect_string", "load_balancer_connect_string", "commands"} <= set(passed), path

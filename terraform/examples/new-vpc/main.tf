@@ -149,13 +149,23 @@ module "zookeeper" {
   session_manager  = true
 }
 
+output "dns_connect_string" {
+  description = "The connect string for Java and C applications (docs/clients.md)."
+  value       = module.zookeeper.dns_connect_string
+}
+
+output "load_balancer_connect_string" {
+  description = "The connect string for other libraries. It needs `load_balancer = true`."
+  value       = module.zookeeper.load_balancer_connect_string
+}
+
 output "connect_string" {
   description = "One name and port, for a tool that takes only one."
   value       = module.zookeeper.connect_string
 }
 
 output "java_connect_string" {
-  description = "The connect string for most libraries, but not for Java (docs/clients.md)."
+  description = "Kept for the stacks that read it. Take one of the connect strings above."
   value       = module.zookeeper.java_connect_string
 }
 

@@ -164,6 +164,16 @@ output "what_next" {
   value       = module.zookeeper.what_next
 }
 
+output "dns_connect_string" {
+  description = "The connect string for Java and C applications (docs/clients.md). It needs the argument `dns`."
+  value       = module.zookeeper.dns_connect_string
+}
+
+output "load_balancer_connect_string" {
+  description = "The connect string for other libraries. It needs `load_balancer = true`."
+  value       = module.zookeeper.load_balancer_connect_string
+}
+
 output "commands" {
   description = "Commands to copy: `terraform output commands` prints them."
   value       = module.zookeeper.commands

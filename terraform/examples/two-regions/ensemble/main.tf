@@ -69,7 +69,22 @@ resource "aws_iam_role_policy_attachment" "oncall" {
   policy_arn = aws_iam_policy.rescuer[count.index].arn
 }
 
+output "dns_connect_string" {
+  description = "The connect string for Java and C applications (docs/clients.md). It is the same in both regions."
+  value       = module.zookeeper.dns_connect_string
+}
+
+output "load_balancer_connect_string" {
+  description = "The connect string for other libraries. It needs `load_balancer = true`."
+  value       = module.zookeeper.load_balancer_connect_string
+}
+
+output "commands" {
+  description = "Commands to copy."
+  value       = module.zookeeper.commands
+}
+
 output "connect_string" {
-  description = "The connect string for most libraries, but not for Java (docs/clients.md). It is the same in both regions."
+  description = "Kept for the stacks that read it. Take one of the connect strings above."
   value       = module.zookeeper.java_connect_string
 }

@@ -32,7 +32,22 @@ module "orders" {
   desired_capacity = null # 0 stops the ensemble, as for a planned move; 3 starts it again
 }
 
+output "dns_connect_string" {
+  description = "The connect string for Java and C applications (docs/clients.md). It is the same in both regions."
+  value       = module.orders.dns_connect_string
+}
+
+output "load_balancer_connect_string" {
+  description = "The connect string for other libraries. It needs `load_balancer = true`."
+  value       = module.orders.load_balancer_connect_string
+}
+
+output "commands" {
+  description = "Commands to copy."
+  value       = module.orders.commands
+}
+
 output "connect_string" {
-  description = "The connect string for most libraries, but not for Java (docs/clients.md)."
+  description = "Kept for the stacks that read it. Take one of the connect strings above."
   value       = module.orders.connect_string
 }
