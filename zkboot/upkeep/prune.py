@@ -125,12 +125,9 @@ def plan_prune(
     retained = [(entry, manifest) for entry, manifest in own_backups if entry.name in keep_reasons]
     expired_keys: tuple[str, ...] = ()
     if stream is not None and not needed:  # a restore may also need the expired stream after its backup
+        stream = stream._replace(listed_at=stream.listed_at - grace_seconds)
         expired_keys = compaction.find_expired_segment_keys(
-            stream._replace(listed_at=stream.listed_at - grace_seconds),
-            repository.stream_prefix,
-            stream_days,
-            retained,
-            own_cluster_id,
+            stream, repository.stream_prefix, stream_days, retained, own_cluster_id
         )
     return PrunePlan(
         backups_to_delete=tuple(name for name in names if name not in keep_reasons),

@@ -72,6 +72,13 @@ def test_the_backups_before_a_restore_displace_nothing(member: Member, is_copied
         assert min(segment.after_zxid for segment in stream) == E1 + 1
 
 
+def test_what_has_expired_within_the_last_day_stays(piled_up: Member) -> None:
+    piled_up.configure(keep_days=2, stream_days=2)
+    assert piled_up.run(tasks.run_scheduled_backup) == [2, 3, 4, 5, 6, 7, 8]
+    stream = segments.parse_segment_keys(piled_up.bucket.written.items(), STREAMS_PREFIX, "c")
+    assert min(segment.after_zxid for segment in stream) == E1 + 2
+
+
 def write_restore_intent(member: Member, source: str) -> None:
     intent = Intent("restore", "i-1", source, 0.0)
     records.create_record(member.control, "test", RECORD._replace(cluster_id="c", generation=1, intent=intent))
