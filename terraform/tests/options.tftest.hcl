@@ -619,9 +619,8 @@ run "with_a_name_for_clients" {
     condition = (
       output.dns_connect_string == "zk-1.orders.internal:12181,zk-2.orders.internal:12181,zk-3.orders.internal:12181" &&
       output.load_balancer_connect_string == output.java_connect_string &&
-      regexall("Give (Java and C|other) .*\n  (.*)", output.what_next) == tolist([
-        tolist(["Java and C", output.dns_connect_string]), tolist(["other", output.load_balancer_connect_string])
-      ])
+      flatten(regexall("Give Java and C .*\n  (.*)", output.what_next)) == [output.dns_connect_string] &&
+      flatten(regexall("Give .*\n  (.*)", output.what_next)) == [output.dns_connect_string, output.load_balancer_connect_string]
     )
     error_message = "the apply advises the numbered names for Java and C, and the load balancer for other libraries"
   }

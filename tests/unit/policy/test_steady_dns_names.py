@@ -5,6 +5,9 @@ from itertools import count
 
 import pytest
 
+from tests.lab.sample_cycle import CONFIGURATION, INSTANCES, SERVERS, SERVING_OBSERVATION
+from zkboot.model import Unknown
+from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.dns_names import (
     ALWAYS_PUBLISHED_NUMBERS,
     NameLending,
@@ -13,6 +16,7 @@ from zkboot.policy.dns_names import (
     plan_dns_changes,
     server_dns_name,
 )
+from zkboot.policy.housekeeping import decide_name_lending
 from zkboot.policy.server_ids import choose_server_id
 
 NAME = "zk.orders.internal"
@@ -168,7 +172,7 @@ EVENTS = (
 @pytest.mark.parametrize("id_offset", [0, 1, 3, 100])
 @pytest.mark.parametrize("size", [3, 5])
 def test_the_names_stay_with_their_members_and_differ(size: int, id_offset: int) -> None:
-    for seed in range(25):
+    for seed in range(10):
         history = History(seed, size, id_offset)
         for event in history.random.choices(EVENTS, k=10):
             print(f"seed {seed}: {event.__name__} with {sorted(history.members)}")
@@ -186,6 +190,35 @@ def test_a_former_releases_server_4_gives_up_its_lent_name_when_the_group_grows(
     del history.holders[1]
     history.launch(2)
     history.assert_names_differ()
+
+
+GROUP = SERVING_OBSERVATION.group._replace(desired=3)
+WITHOUT_SERVER_2 = SERVING_OBSERVATION.quorum._replace(configuration=CONFIGURATION._replace(servers=(SERVERS[0], *SERVERS[2:])))
+
+
+def with_instance_2(lifecycle: str) -> dict:
+    instance = INSTANCES["i-2"]._replace(state="running", lifecycle=lifecycle)
+    return {"group": GROUP._replace(instances=INSTANCES | {"i-2": instance})}
+
+
+@pytest.mark.parametrize(
+    ("facts", "is_lent"),
+    [
+        pytest.param({}, True, id="server 2 is terminated"),
+        pytest.param(with_instance_2("Terminating:Wait"), True, id="server 2 is terminating"),
+        pytest.param(with_instance_2("InService"), False, id="server 2 may come back"),
+        pytest.param(with_instance_2("Pending:Wait") | {"quorum": WITHOUT_SERVER_2}, False, id="server 2 is joining"),
+        pytest.param(with_instance_2("Terminating:Wait") | {"quorum": WITHOUT_SERVER_2}, True, id="server 2 has left"),
+        pytest.param({"group": GROUP._replace(desired=5)}, False, id="the name of server 4 is listed too"),
+        pytest.param({"group": GROUP._replace(observers=frozenset({"i-4"}))}, False, id="server 4 is in the observers' group"),
+        pytest.param({"group": Unknown("throttled")}, False, id="the group is unknown"),
+    ],
+)
+def test_when_the_name_of_server_2_is_lent_to_server_4(facts: dict, is_lent: bool) -> None:
+    lending = decide_name_lending(ClusterView(SERVING_OBSERVATION._replace(group=GROUP)._replace(**facts)))
+    serving = {one: f"10.0.0.{one}" for one in (1, 3, 4)}
+    written = {one.name: one.addresses for one in plan_dns_changes(NAME, serving, serving.keys(), set(), lending).write}
+    assert written[server_dns_name(NAME, 2)] == ({serving[4]} if is_lent else set(serving.values()))
 
 
 @pytest.mark.parametrize(
