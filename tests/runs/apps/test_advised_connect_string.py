@@ -1,38 +1,41 @@
-"""Java clients with their defaults keep their sessions, if they take the connect string that docs/clients.md advises.
+"""What docs/clients.md says about the connect strings of Java and kazoo, with real clients and a host that dies silently.
 
 terraform/tests/options.tftest.hcl proves what the outputs contain, and that `what_next` gives the same advice.
 """
 
-import re
+import socket
 from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
+from kazoo.client import KazooClient
 
+from docs.client_code import impatient
+from tests.lab import ensemble
 from tests.lab.errors import NotPossibleHere
-from tests.lab.machines import CHECKOUT
 from tests.lab.network import Namespaces
 from tests.lab.programs import require_program
 from tests.lab.region import Region
-from tests.lab.settings import LONG_TIMEOUTS, deep_merge
-from tests.tools.apps.balancer import FASTER
-from tests.tools.apps.dead_host import MANY_CLIENTS, MOVED, NAMES, SLOW, JavaSessions, Way, dead, publish_names, repeated
-from tests.tools.apps.faults import LINGER, calm, change, three
-from tests.tools.apps.lab import connect_string
+from tests.lab.settings import NO_STREAM
+from tests.tools.apps.dead_host import (
+    BALANCED,
+    BALANCER,
+    MANY_CLIENTS,
+    NAMES,
+    SHORT_PATCHES,
+    JavaSessions,
+    busiest_follower,
+    dead,
+    patch_twice,
+    publish_names,
+)
+from tests.tools.apps.faults import calm, three
 from tests.tools.apps.libraries import Java
-from tests.tools.apps.program import built, repeat_for_java
-from tests.tools.apps.run import hosts_file
+from tests.tools.apps.program import built
 
-KAFKA, SOLR = 18, 30  # their session timeouts, in seconds
-BALANCED = repeated(SLOW, 3)
-
-
-def advised_for_java(names: Way) -> Way:
-    """Return the connect string of the manual's table, with these numbered names."""
-    (advice,) = re.findall(r"(?m)^\| Java and Curator[^|]*\|[^|]*\| ([^|]*)", (CHECKOUT / "docs/clients.md").read_text())
-    way = {"dns_connect_string": names, "java_connect_string": BALANCED}[advice.split("`")[1]]
-    return way._replace(names=repeat_for_java(way.names)) if "twelve entries" in advice else way
+pytestmark = pytest.mark.long
+KAFKA = 18  # its session timeout, in seconds
 
 
 @pytest.fixture
@@ -47,48 +50,53 @@ def separate_hosts() -> Iterator[Region]:
         yield region
 
 
-@pytest.mark.slow
-def test_a_dead_host_ends_hardly_any_session_of_busy_java_clients(separate_hosts: Region, tmp_path: Path) -> None:
-    """Each name has moved since the clients connected, as some do in a patch.
-
-    A client shuffles its entries, and seldom meets the dead host several times in a row. The limit leaves room for that chance.
-    """
-    settings = deep_merge(MANY_CLIENTS, {"zookeeper": {"max_session_timeout": KAFKA * 1000}})
-    zk, advised, count = separate_hosts.group(3, settings=deep_merge(LONG_TIMEOUTS, settings)), advised_for_java(MOVED), 150
-    zk.wait_serving(3)
-    publish_names(zk, tmp_path / "hosts")
-    with JavaSessions(tmp_path / "hosts") as java:
-        for way in {advised, BALANCED}:
-            assert java.open(way, KAFKA, count, busy=True) == count
-        publish_names(zk, tmp_path / "hosts", moved=True)
-        with dead(zk, zk.followers()[0]):
-            assert java.count(advised, KAFKA) >= count - 8
-            assert java.count(BALANCED, KAFKA) < count, "the load balancer must pass the host's silence on"
+def test_after_two_patches_no_java_client_has_its_dead_host_under_another_name(separate_hosts: Region, tmp_path: Path) -> None:
+    """Each client writes just before the death, because the dead follower takes the last pings of idle clients with it."""
+    zk, hosts, count = three(separate_hosts, MANY_CLIENTS | SHORT_PATCHES), tmp_path / "hosts", 200
+    with JavaSessions(hosts) as java:
+        assert patch_twice(zk, hosts, java, [KAFKA], count) == 0
+        published = publish_names(zk, hosts)
+        assert sum(java.count_connected(NAMES, KAFKA, *published[name], name) for name in NAMES.names) == count
+        calm(zk)
+        follower = busiest_follower(zk, java, KAFKA)
+        assert java.count_connected(NAMES, KAFKA, follower.address) > 0
+        assert java.count(NAMES, KAFKA) == count
+        with dead(zk, follower):
+            assert java.count(NAMES, KAFKA) == count
 
 
-@pytest.mark.long
-def test_idle_java_clients_outlive_a_patch_and_then_dead_hosts(separate_hosts: Region, tmp_path: Path) -> None:
-    """The names resolve to what zkboot has written into Route 53. After the patch they stay, as if DNS were slow.
+def test_behind_the_load_balancer_a_busy_kazoo_client_needs_the_manuals_code(
+    separate_hosts: Region, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """If the client with its defaults ever notices the death in time, the manual's warning is outdated."""
+    zk, usual = three(separate_hosts, NO_STREAM), socket.getaddrinfo
 
-    The follower that dies has the highest id, because server 4 borrows changing names.
-    """
-    zk = three(separate_hosts, MANY_CLIENTS | {"timing": {"consistency": LINGER / FASTER}})
-    advised, each = advised_for_java(NAMES), 400
+    def resolve(host, *more, **options):
+        addresses = BALANCER.addresses if host == BALANCER.name else [host]
+        return [found for address in addresses for found in usual(address, *more, **options)]
+
+    monkeypatch.setattr(socket, "getaddrinfo", resolve)
+    follower = zk.followers()[0]
+    blind, advised = KazooClient(BALANCED.hosts), impatient.create_client(BALANCED.hosts)
     with ExitStack() as stack:
-        with connect_string(zk) as names, hosts_file(tmp_path / "hosts", names) as hosts:
-            java = stack.enter_context(JavaSessions(hosts))
-            opened = sum(java.open(advised, seconds, each) for seconds in (KAFKA, SOLR))
-            change(zk, java.spread_pings)
-            assert java.count(advised, KAFKA) + java.count(advised, SOLR) == opened == 2 * each
-        roles = ("follower", "leader")
-        for role in roles:
-            calm(zk)
-            java.spread_pings()
-            ids = {member.address: member.id for member in zk.members()}
-            machine = zk.leader() if role == "leader" else max(zk.followers(), key=lambda follower: ids[follower.address])
-            machine.power_cut()
-            left = java.count(advised, KAFKA) + java.count(advised, SOLR)
-            print(f"the {role}'s host has died: {left} of {opened} sessions are left")
-            machine.power_on()
-            zk.wait_serving(3)
-    assert (opened - left) / len(roles) <= opened / 100
+        witness = stack.enter_context(ensemble.client(zk.leader().address))
+        BALANCER.set_targets([follower.address])
+        for path, client in (("/blind", blind), ("/advised", advised)):
+            client.start(60)
+            stack.callback(client.close)
+            stack.callback(client.stop)
+            client.create(path, ephemeral=True)
+        BALANCER.set_targets([machine.address for machine in zk.living])
+        states = []
+        blind.add_listener(states.append)
+
+        def keep_busy() -> bool:
+            for client in (blind, advised):
+                client.exists_async("/")
+            return True
+
+        with dead(zk, follower):
+            zk.wait_until(lambda: keep_busy() and not witness.exists("/blind"), "the leader has ended the session")
+            assert blind.connected and not states
+            zk.wait_until(lambda: keep_busy() and "LOST" in states, "the load balancer's reset has reached the client")
+            assert advised.retry(advised.exists, "/advised").ephemeralOwner == advised.client_id[0]

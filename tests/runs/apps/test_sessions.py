@@ -1,7 +1,7 @@
 """Which client libraries keep their sessions through planned changes: with DNS records, and with the load balancer.
 
-All clients connect once, before the first change, and have their library's defaults. With `-s` it prints how many sessions
-were lost, which docs/clients.md sums up.
+All clients connect once, before the first change, and have their library's defaults. kazoo also runs with the manual's
+code. With `-s` it prints how many sessions were lost, which docs/clients.md sums up.
 """
 
 import socket
@@ -23,19 +23,26 @@ from tests.lab.restores import CONFIRM
 from tests.tools.apps.balancer import ADDRESSES, FASTER, load_balancer, pace
 from tests.tools.apps.faults import LINGER, as_in_the_readme, whole
 from tests.tools.apps.lab import connect_string, records
-from tests.tools.apps.libraries import C, CuratorDefaults, GoDefaults, JavaDefaults, KazooDefaults
+from tests.tools.apps.libraries import C, CuratorDefaults, GoDefaults, JavaDefaults, KazooDefaults, KazooWriter
 from tests.tools.apps.program import Place, Program, built
 from tests.tools.apps.run import Busy, hosts_file, in_service
 from zkboot.settings.keys import Zookeeper
 
-DNS, BALANCER, ONE_NAME = "dns", "load_balancer", "load_balancer, connect_string"  # the first two by java_connect_string
+DNS, BALANCER, ONE_NAME = "dns", "load_balancer", "load_balancer, connect_string"  # the first two by their own outputs
 NAME = "balancer.orders.internal"
 STRANDED = 40.0  # seconds without work, beside an ensemble that serves: the longest session is over
 PATIENCE = 900.0  # seconds for one change
 Clients = Mapping[tuple[str, str], list[Busy]]  # by library, and by the way to the members
 
 
-COPIES: Mapping[type[Program], int] = {KazooDefaults: 12, GoDefaults: 4, C: 4, JavaDefaults: 2, CuratorDefaults: 1}
+COPIES: Mapping[type[Program], int] = {
+    KazooDefaults: 12,
+    KazooWriter: 3,
+    GoDefaults: 4,
+    C: 4,
+    JavaDefaults: 2,
+    CuratorDefaults: 1,
+}
 
 
 @contextmanager
@@ -62,7 +69,7 @@ def connected(zk: Group, folder: Path) -> Iterator[Clients]:
         yield {
             (library.name, way): [client(library, way, connect, copy) for copy in range(copies)]
             for library, copies in COPIES.items()
-            for way, connect in (of_kazoo if library is KazooDefaults else ways).items()
+            for way, connect in (of_kazoo if issubclass(library, KazooWriter) else ways).items()
         }
 
 

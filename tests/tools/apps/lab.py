@@ -2,7 +2,7 @@
 
 import socket
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from functools import lru_cache
 from typing import Any
@@ -36,12 +36,13 @@ def records(route53: Any, zone: str) -> dict[str, set[str]]:
 
 
 @contextmanager
-def connect_string(zk: Group) -> Iterator[str]:
+def connect_string(zk: Group, dns: Mapping[str, str] | None = None) -> Iterator[str]:
     """Yield the group's connect string, and resolve its names inside this block.
 
     With the setting `dns`, the answers are what zkboot wrote into Route 53. Without it, one name leads to all running instances.
+    The lab does not know the settings of a group that Terraform has made, so pass `dns` for such a group.
     """
-    dns, usual = zk.plan.settings.get("dns"), socket.getaddrinfo
+    dns, usual = dns or zk.plan.settings.get("dns"), socket.getaddrinfo
     names = [server_dns_name(dns["name"], number) for number in (1, 2, 3)] if dns else [NAME]
     route53 = zk.region.client("route53") if dns else None
 

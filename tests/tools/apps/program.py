@@ -5,9 +5,8 @@ import shutil
 import socket
 import subprocess
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, suppress
-from itertools import cycle, islice
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -33,16 +32,6 @@ class Place(NamedTuple):
     folder: Path
     operator: Callable[[], AbstractContextManager[Any]]  # opens a session with kazoo
     in_service: Callable[[], set[str]]  # the addresses of the instances that the group has in service
-
-    @property
-    def java_entries(self) -> str:
-        """The connect string for Java applications."""
-        return ",".join(repeat_for_java(self.connect_string.split(",")))
-
-
-def repeat_for_java(entries: Iterable[str]) -> tuple[str, ...]:
-    """Return the twelve entries that docs/clients.md advises for Java."""
-    return tuple(islice(cycle(entries), 12))
 
 
 def built(source: str) -> Path:

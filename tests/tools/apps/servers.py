@@ -85,7 +85,7 @@ class Kafka(Store):
                 "broker.id": number,
                 "listeners": f"PLAINTEXT://127.0.0.1:{port}",
                 "log.dirs": f"broker-{number}",
-                "zookeeper.connect": f"{self.place.java_entries}/kafka",
+                "zookeeper.connect": f"{self.place.connect_string}/kafka",
                 "auto.create.topics.enable": "false",
                 "log.cleaner.enable": "false",
             }
@@ -141,7 +141,7 @@ class Solr(Store):
                 client.create(f"/solr/configs/plain/{name}", (SOURCES / "settings" / name).read_bytes(), makepath=True)
 
     def start(self) -> None:
-        self.java(f"-DzkHost={self.place.java_entries}/solr", "Node", str(self.folder), str(self.ports[0]))
+        self.java(f"-DzkHost={self.place.connect_string}/solr", "Node", str(self.folder), str(self.ports[0]))
 
     def create(self, table: str) -> None:
         self.post(f"/solr/admin/collections?action=CREATE&name={table}&numShards=1&collection.configName=plain")
@@ -166,7 +166,7 @@ class HBase(Store):
 
     def start(self) -> None:
         settings = {
-            "hbase.zookeeper.quorum": self.place.java_entries,
+            "hbase.zookeeper.quorum": self.place.connect_string,
             "hbase.rootdir": (self.folder / "root").as_uri(),
             "hbase.tmp.dir": self.folder / "tmp",
             "hbase.localcluster.assign.random.ports": "false",

@@ -13,8 +13,9 @@ import org.apache.zookeeper.ZooKeeper;
 /**
  * Groups of clients with the library's defaults. Each line of input gets the answer "ok NUMBER".
  *
- * "open GROUP HOSTS TIMEOUT COUNT REST" connects clients that read every REST milliseconds, or are idle with 0.
+ * "open GROUP HOSTS TIMEOUT COUNT" connects idle clients.
  * "spread" lets each client read at a random moment, so that the pings of idle clients are not in step.
+ * "at GROUP SERVER" counts the clients that are connected to "/ADDRESS", or through a name to "NAME/ADDRESS".
  * "count GROUP" waits until each client has written or has lost its session, and counts the sessions that are left.
  */
 public class Sessions {
@@ -24,8 +25,12 @@ public class Sessions {
     public static void main(String[] arguments) throws Exception {
         try (var input = new Scanner(System.in)) {
             while (input.hasNext()) {
-                String command = input.next();
-                long number = command.equals("open") ? open(input) : command.equals("spread") ? spread() : count(input.next());
+                long number = switch (input.next()) {
+                    case "open" -> open(input);
+                    case "spread" -> spread();
+                    case "at" -> countConnected(input.next(), input.next());
+                    default -> count(input.next());
+                };
                 System.out.println("ok " + number);
             }
         } finally {
@@ -35,13 +40,12 @@ public class Sessions {
 
     static int open(Scanner input) throws Exception {
         String group = input.next(), hosts = input.next();
-        int timeout = input.nextInt(), count = input.nextInt(), rest = input.nextInt();
+        int timeout = input.nextInt(), count = input.nextInt();
         var clients = new ArrayList<ZooKeeper>();
         for (int number = 0; number < count; number++) {
             var client = new ZooKeeper(hosts, timeout, event -> {});
             clients.add(client);
             if (number % 10 == 0) canWrite(client); // so that only a few clients connect at a time
-            if (rest > 0) timer.scheduleWithFixedDelay(() -> read(client), rest, rest, TimeUnit.MILLISECONDS);
         }
         groups.put(group, clients);
         return count(group);
@@ -58,6 +62,10 @@ public class Sessions {
         }
         timer.schedule(() -> {}, longest, TimeUnit.MILLISECONDS).get();
         return longest;
+    }
+
+    static long countConnected(String group, String server) {
+        return groups.get(group).stream().filter(client -> client.toString().matches(".* remoteserver:\\S*\\Q" + server + ":\\E.*")).count();
     }
 
     static int count(String group) throws Exception {
