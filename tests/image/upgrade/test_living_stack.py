@@ -4,6 +4,7 @@ import shutil
 import subprocess
 import sys
 from collections.abc import Iterator
+from contextlib import contextmanager, nullcontext
 from pathlib import Path
 from unittest.mock import patch
 
@@ -20,7 +21,11 @@ from tests.lab.group import Group
 from tests.lab.machines import CHECKOUT
 from tests.lab.region import REGION
 from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, assert_no_write_lost, read_cluster_record
+from tests.tools.apps.dead_host import JavaSessions, Way
+from tests.tools.apps.lab import connect_string
+from tests.tools.apps.run import hosts_file
 from zkboot.errors import EXIT_DONE
+from zkboot.policy.dns_names import server_dns_name
 from zkboot.settings.keys import Timing, Zookeeper
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(3600)]
@@ -33,6 +38,7 @@ RELEASES = {
     "0.12.0": "fbde43ab",
     "0.13.0": "cc744a75",
     "0.14.0": "591b8ea5",
+    "0.15.0": "72b7e543",
 }
 CLUSTER, NAME, ZONE = "upgraded", "zk.upgraded.internal", "Z0123456789ABCDEFGHIJ"
 WAIT = ("status", "--wait", "--timeout", "20m")
@@ -81,6 +87,16 @@ def named(zk: Group) -> set[str]:
     return {value["Value"] for one in sets if one["Type"] == "A" for value in one["ResourceRecords"]}
 
 
+@contextmanager
+def java_clients_keep_their_sessions(zk: Group, hosts: Path) -> Iterator[None]:
+    """Connect clients to the numbered names, which follow Route 53. Each has a session for longer than any election."""
+    way, seconds, count = Way("", tuple(server_dns_name(NAME, number) for number in (1, 2, 3))), 40, 15
+    with connect_string(zk, {"name": NAME, "zone_id": ZONE}) as names, hosts_file(hosts, names), JavaSessions(hosts) as java:
+        assert java.open(way, seconds, count) == count
+        yield
+        assert java.count(way, seconds) == count
+
+
 def replace_image(applied: ExampleStack, ami: str) -> None:
     """Apply the image under writes. The leader is killed while both versions vote."""
     zk, region = applied.group, applied.region
@@ -102,7 +118,9 @@ def replace_image(applied: ExampleStack, ami: str) -> None:
     )
 
 
-def test_upgrade_under_writes_and_back(applied: ExampleStack, golden: Image, tmp_path: Path) -> None:
+def test_upgrade_under_writes_and_back(
+    applied: ExampleStack, golden: Image, tmp_path: Path, request: pytest.FixtureRequest
+) -> None:
     zk, region = apply_and_wait_serving(applied), applied.region
     old = region.image_of(zk.leader())
     print(applied.zkboot(*WAIT))
@@ -113,14 +131,18 @@ def test_upgrade_under_writes_and_back(applied: ExampleStack, golden: Image, tmp
         left_out = shutil.ignore_patterns("examples", ".terraform*", "*.tfstate*", "*.tfvars")
         shutil.copytree(CHECKOUT / name, tmp_path / name, dirs_exist_ok=True, ignore=left_out)
     applied.get_modules()
-    replace_image(applied, region.register(golden))
+    has_numbered_names = request.node.callspec.params["applied"] != "0.7.0"
+    hosts = tmp_path / "hosts"
+    with java_clients_keep_their_sessions(zk, hosts) if has_numbered_names else nullcontext():
+        replace_image(applied, region.register(golden))
     assert applied.plan() == {}
 
     stopped = zk.followers()[0]  # it leaves a last report and the rest of its log, which 0.7.0 does not know
     stopped.shut_down()
     stopped.power_on()
     zk.wait_serving(3, FIRST_BOOT_TIMEOUT_SECONDS)
-    replace_image(applied, old)
+    with java_clients_keep_their_sessions(zk, hosts) if has_numbered_names else nullcontext():
+        replace_image(applied, old)
 
     with client(zk.leader().address) as session:
         session.create("/last")
