@@ -85,7 +85,7 @@ INVALID_VALUES: Mapping[str, tuple[Any, str]] = {
     "backup.keep_count": (-1, "must be at least 0, not -1 (how many of the newest"),
     "backup.keep_days": ("a month", 'must be a number, not "a month"'),
     "backup.keep_daily": (1.5, "must be a whole number, not 1.5"),
-    "backup.keep_weekly": (-1, "must be at least 0, not -1 (the last backup of each week"),
+    "backup.keep_weekly": (-1, "must be at least 0, not -1 (how many weeks keep their last backup"),
     "backup.keep_monthly": (True, "must be a whole number, not true"),
     "backup.stream": ("often", 'must be "on" or "off", not "often"'),
     "backup.stream_days": ("a week", 'must be a number, not "a week"'),
