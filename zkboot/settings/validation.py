@@ -166,7 +166,7 @@ def _find_type_problem(key: Key, value: Any) -> str:
 def _find_value_problem(key: Key, value: Any) -> str:
     rule = key.rule
     if key.type in (int, float):
-        if not math.isfinite(value):
+        if isinstance(value, float) and not math.isfinite(value):  # isfinite overflows for a very large int
             return f"must be a finite number, not {value} ({rule.help})"
         if rule.low <= value <= rule.high and not 0 < value < rule.least:
             return ""
