@@ -4,11 +4,11 @@ The tests' simulation implements the same protocols. Every method may raise `Unk
 unknown whether a change took effect.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import NamedTuple, Protocol
 
 from zkboot.errors import UnknownFact
-from zkboot.model import BackupSummary, ClusterIdentity, ClusterRecord, GenerationOrigin, Group, LocalNode, Report
+from zkboot.model import BackupSummary, ClusterIdentity, ClusterRecord, GenerationOrigin, Group, HeapComparison, LocalNode, Report
 from zkboot.node_protocols import (
     NO_ACL_SEARCH,
     NO_DIAGNOSTICS,
@@ -248,6 +248,21 @@ class DnsRecords:
 NO_DNS_RECORDS = DnsRecords()
 
 
+class HeapsApi:
+    """The heaps of the other members, with which a canary compares its own. This base class knows of none."""
+
+    def compare_with_fullest(self, instance_id_by_address: Mapping[str, str]) -> HeapComparison | None:
+        """Ask these servers, and compare with the one that needs the most heap. Return None if no server answers."""
+        return None
+
+    def read_member_heap(self, comparison: HeapComparison, now: float) -> float:
+        """Return the smallest heap, in bytes, that the comparison's member has had in the minutes before `now`."""
+        raise UnknownFact("no metrics are read")
+
+
+NO_HEAPS = HeapsApi()
+
+
 class World(NamedTuple):
     """Everything outside the process that the loop reads or changes: one implementation of each protocol."""
 
@@ -263,3 +278,4 @@ class World(NamedTuple):
     asked_to_leave: bool = False  # set by `zkboot leave`: this instance counts as terminating, whatever the metadata says
     diagnostics: JoinDiagnostics = NO_DIAGNOSTICS
     acls: AclsApi = NO_ACL_SEARCH
+    heaps: HeapsApi = NO_HEAPS

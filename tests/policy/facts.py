@@ -142,8 +142,11 @@ class Facts:
     def canary_has_passed(self) -> bool:
         """Whether this turn finds the canary as good as the leader, and so did all turns for longer than the setting says."""
         found, held = self.seen.comparison, self.seen.condition_ages.get(CONDITION_CANARY_HEALTHY)
-        equal = isinstance(found, CanaryComparison) and found.behind == 0
-        return equal and held is not None and held.seconds > self.seen.limits.canary
+        if not isinstance(found, CanaryComparison):
+            return False
+        heap = found.heap
+        too_small = heap is not None and isinstance(heap.member_bytes, float | int) and heap.own_bytes < heap.member_bytes
+        return found.behind == 0 and not too_small and held is not None and held.seconds > self.seen.limits.canary
 
     @cached_property
     def canary_is_unwanted(self) -> bool:

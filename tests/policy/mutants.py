@@ -515,6 +515,7 @@ HAND_MADE: tuple[Mutant, ...] = (
     helper("the launch hook is never completed", "is_waiting_in_launch_hook", nothing),
     helper("a canary is not compared", "wait_for_comparison", lambda w: None),
     helper("a canary may be worse than the others", "describe_canary_defect", lambda found: ""),
+    helper("a canary may have any heap", "describe_too_small_heap", lambda heap: ""),
     helper("terminated voters are always removed at once", "failure_tolerance", lambda serving, voters: -voters),
     helper("a server counts as hung by its age alone", "seconds_without_serving", lambda w: w.observation.server.age),
     helper("no condition is timed", "conditions_to_time", lambda w: ()),

@@ -25,6 +25,7 @@ from zkboot.model import (
     ForeignLeader,
     GenerationState,
     Group,
+    HeapComparison,
     Instance,
     Intent,
     Limits,
@@ -141,6 +142,8 @@ CANARIES: dict[str, tuple[CanaryComparison | None | Unknown, float | None]] = {
     "as good as the others for long": (CanaryComparison("3.9.7", "3.9.7", 0, 0), 100.0),
     "behind after long": (CanaryComparison("3.9.7", "3.9.7", 7, 0), 100.0),
     "beside a new leader after long": (CanaryComparison("3.9.7", "3.9.7", None, 0), 100.0),
+    "with too small a heap after long": (CanaryComparison("3.9.7", "3.9.7", 0, 0, HeapComparison(100, "i-2", 90, 400)), 100.0),
+    "as full as the others after long": (CanaryComparison("3.9.7", "3.9.7", 0, 0, HeapComparison(100, "i-2", 90, 100)), 100.0),
     "of other data after long": (CanaryComparison("3.9.7", "3.9.7", 0, 1), 100.0),
     "unreadable after long": (Unknown("10.0.0.1:2181 gave no session within 10 s"), 100.0),
     "no longer wanted": (CanaryComparison("3.9.7", "3.9.7", 0, 0), 100.0),  # the group has a third launch template

@@ -3,8 +3,6 @@
 zkboot would restart a server that finds no leader. Here it waits an hour for that, so only an election can end the outage.
 """
 
-import subprocess
-import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -12,8 +10,9 @@ from typing import Any
 import pytest
 
 from tests.lab.errors import NotPossibleHere
+from tests.lab.former_release import unpack_former_node
 from tests.lab.group import ZKBOOT_COMMAND, Group
-from tests.lab.machines import CHECKOUT, Machine
+from tests.lab.machines import Machine
 from tests.lab.network import Namespaces
 from tests.lab.programs import require_program
 from tests.lab.quorum import list_election_peers, wait_until_idle_connections_are_forgotten
@@ -95,12 +94,7 @@ def test_machines_without_the_images_keep_alive_time_elect_a_leader(stage: Stage
 @pytest.mark.parametrize("whole", [False, True], ids=["one member is new", "the replacement has just ended"])
 def test_an_ensemble_elects_a_leader_in_and_after_an_upgrade(stage: Stage, tmp_path: Path, whole: bool) -> None:
     """The probes of a new member also keep its connection to a former member, which sends none."""
-    command = ["git", "archive", WITHOUT_PROBES, "zkboot", "tests"]
-    archive = subprocess.run(command, cwd=CHECKOUT, capture_output=True, check=False)
-    if archive.returncode:
-        pytest.skip(f"SKIPPED, NOT PROVED: this checkout does not have the commit {WITHOUT_PROBES}")
-    subprocess.run(["tar", "-x"], cwd=tmp_path, input=archive.stdout, check=True)
-    former = ("/usr/bin/env", f"PYTHONPATH={tmp_path}", sys.executable, "-P", "-m", "tests.lab.node")
+    former = unpack_former_node(WITHOUT_PROBES, tmp_path)
     zk = start_three(open_region(stage, Namespaces(IDLE_LIMIT_SECONDS)), command=former)
     zk.plan = zk.plan._replace(command=ZKBOOT_COMMAND)
     if whole:

@@ -38,6 +38,7 @@ def build_world(settings: Settings) -> "World":
     """Build this node's `World` from the real adapters: AWS, the server, the disk, the clock and the backups."""
     from zkboot.aws import backup_locations
     from zkboot.aws.auto_scaling import AutoScalingGroupClient, create_metadata_client
+    from zkboot.aws.member_heaps import MemberHeaps
     from zkboot.aws.route53 import Route53MemberNames
     from zkboot.aws.s3_store import S3Store
     from zkboot.restore.node_backups import NodeBackups
@@ -71,6 +72,7 @@ def build_world(settings: Settings) -> "World":
         tls=tls,
         dns=Route53MemberNames(settings) if settings.dns.name else NO_DNS_RECORDS,
         diagnostics=NodeJoinDiagnostics(settings),
+        heaps=MemberHeaps(settings),
     )
 
 

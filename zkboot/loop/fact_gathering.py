@@ -23,6 +23,7 @@ from zkboot.loop.server_health import add_member_health_probes, assess_own_serve
 from zkboot.loop.unknown_facts import read_or_unknown
 from zkboot.model import (
     SERVING_MODES,
+    CanaryComparison,
     ClusterRecord,
     Disk,
     DiskState,
@@ -152,12 +153,20 @@ def observe_cluster(world: World, settings: Settings, node_state: NodeState) -> 
             listed_in_dns=read_or_unknown(lambda: world.dns.follow_stack().resolves_to(me.address))
         )
     if canary.is_canary_under_comparison(ClusterView(observation)):
-        assert isinstance(quorum, Quorum)
-        leader_address = next(s.address for s in quorum.configuration.servers if s.id == quorum.leader)
-        observation = observation._replace(
-            comparison=read_or_unknown(lambda: world.server.compare_with_leader(me.address, leader_address))
-        )
+        observation = observation._replace(comparison=read_or_unknown(lambda: compare_canary(world, ClusterView(observation))))
     return ObservedState(add_lost_acls(world, observation), etag, server_stats)
+
+
+def compare_canary(world: World, view: ClusterView) -> CanaryComparison:
+    """Compare this node's server with the leader's, and its heap with that of the members that it replaces."""
+    assert view.quorum is not None
+    leader_address = next(s.address for s in view.quorum.configuration.servers if s.id == view.quorum.leader)
+    comparison = world.server.compare_with_leader(view.observation.me.address, leader_address)
+    heap = world.heaps.compare_with_fullest(canary.find_replaced_members(view))
+    if heap is None or not canary.would_fill_heap(heap):
+        return comparison._replace(heap=heap)
+    member_bytes = read_or_unknown(lambda: world.heaps.read_member_heap(heap, view.observation.date))
+    return comparison._replace(heap=heap._replace(member_bytes=member_bytes))
 
 
 def read_record_or_unknown(world: World, settings: Settings) -> tuple[ClusterRecord | None | Unknown, str, float]:

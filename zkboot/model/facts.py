@@ -147,6 +147,15 @@ class Quorum(NamedTuple):
     znodes: int = 0  # in the leader's tree
 
 
+class HeapComparison(NamedTuple):
+    """The comparison of the canary's heap with the fullest heap among the members that its launch template replaces."""
+
+    own_bytes: int  # what the canary's settings give it, and so each instance after it
+    member: str  # the instance whose server has the fullest heap
+    used_bytes: float  # the estimate for that server's tree and watches
+    member_bytes: float | None | Unknown = None  # that server's heap; None if it was not read
+
+
 class CanaryComparison(NamedTuple):
     """The comparison of the canary's server with the leader's, after a client has read from the canary."""
 
@@ -154,6 +163,7 @@ class CanaryComparison(NamedTuple):
     leaders_version: str
     behind: int | None  # transactions that the leader had before the read, and this server lacks; None after an election
     mismatches: int  # digest mismatches during the comparison, if its tree differs from the leader's; no decision uses them
+    heap: HeapComparison | None = None  # None if no member has told its figures
 
 
 class ForeignLeader(NamedTuple):

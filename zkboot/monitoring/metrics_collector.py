@@ -37,6 +37,7 @@ from zkboot.zookeeper.protocol.health_probe import MAX_PROBE_SECONDS, probe_memb
 
 JOURNAL_SOCKET_PATH = "/run/systemd/journal/socket"
 SYSLOG_IDENTIFIER = "zkboot-metrics"
+HEAP_FIELD = "HeapBytes"  # the heap with which the server runs; a canary reads this field of the metrics' document
 DEBUG_PRIORITY = 7  # `journalctl --priority=info` leaves out messages of this priority
 NEW_GENERATION_SECONDS = 3600.0  # how long a generation counts as new
 STREAM_STALL_SECONDS = 300.0  # a voter's stream counts as stalled after this time without an upload
@@ -95,6 +96,11 @@ def publish_metrics(settings: Settings, outcome: CycleOutcome) -> None:
     extra_fields = outcome.fields
     if values.get("DnsFailure"):
         extra_fields["DnsError"] = node_state.get("dns_failure", "")
+    if "HeapUsed" in values:
+        with contextlib.suppress(OSError):
+            extra_fields[HEAP_FIELD] = sizing.parse_jvm_size(
+                raised_heap.read_server_heap(settings, sizing.read_total_memory_bytes())
+            )
     if values.get("AuthProblem"):
         with contextlib.suppress(OSError):
             extra_fields["AuthError"] = find_auth_problem(settings)
@@ -224,11 +230,9 @@ def collect_leader_metrics(mntr: Mapping[str, str], node_state: Mapping[str, Any
 
 def _estimate_heap_used_percent(settings: Settings, mntr: Mapping[str, str]) -> float | None:
     """Estimate the share of the heap that the tree and the watches would need on a new instance."""
-    data_bytes = metric_value(mntr, "zk_approximate_data_size")
-    znodes = metric_value(mntr, "zk_znode_count")
-    if data_bytes is None or znodes is None:
+    used_bytes = four_letter_words.estimate_used_heap_bytes(mntr)
+    if used_bytes is None:
         return None
-    used_bytes = sizing.estimate_used_heap_bytes(data_bytes, znodes, metric_value(mntr, "zk_watch_count") or 0)
     heap_bytes = sizing.parse_jvm_size(raised_heap.get_configured_heap(settings, sizing.read_total_memory_bytes()))
     return round(100 * used_bytes / heap_bytes, 1)
 

@@ -285,7 +285,8 @@ ROWS = name_rows(
         6,
         when(QUORUM_SERVES, NODE_IS_MEMBER, ("this node's server serves", lambda view: view.is_serving)),
         "The node is healthy. A new instance completes its launch hook once the other voters have reached its ports, and a "
-        "canary must first keep up with the leader. The leader also makes one reconfiguration per cycle, if one is due.",
+        "canary must first keep up with the leader, and have enough heap. The leader also makes one reconfiguration per cycle, "
+        "if one is due.",
         "With one reconfiguration at a time, the ensemble keeps a quorum at every step.",
         member.decide_for_serving_member,
         awaits=AwaitedEvent.SERVERS,

@@ -3,7 +3,7 @@
 `majority_of` and `failure_tolerance` come from the model, because the quick check needs them and must not load the policy.
 """
 
-from zkboot.model import ClusterRecord, Configuration, DiskData, Group, Server
+from zkboot.model import ClusterRecord, Configuration, DiskData, Group, Instance, Server
 from zkboot.model import failure_tolerance as failure_tolerance  # noqa: PLC0414
 from zkboot.model import majority_of as majority_of  # noqa: PLC0414
 
@@ -84,10 +84,14 @@ def election_rank(data: DiskData) -> tuple[int, int]:
     return data.current_epoch, data.zxid
 
 
-def launch_templates_in_service(group: Group, instance_id: str) -> frozenset[str]:
-    """Return the launch templates of the instances in service in that instance's group, the voters' or the observers'."""
+def instances_in_service(group: Group, instance_id: str) -> list[Instance]:
+    """Return the instances in service in that instance's group, the voters' or the observers'."""
     same_group = (i for i in group.instances.values() if (i.id in group.observers) == (instance_id in group.observers))
-    return frozenset(i.template for i in same_group if i.lifecycle == "InService") - {""}
+    return [i for i in same_group if i.lifecycle == "InService"]
+
+
+def launch_templates_in_service(group: Group, instance_id: str) -> frozenset[str]:
+    return frozenset(i.template for i in instances_in_service(group, instance_id)) - {""}
 
 
 def is_canary(group: Group, instance_id: str) -> bool:

@@ -326,7 +326,7 @@ def _find_failed_launches(
 
 
 def _format_rollback_advice(logs_command: str) -> str:
-    return f"`{logs_command}` has the details; apply the former image and settings again"
+    return f"`{logs_command}` has the details; apply the former image, instance type and settings again"
 
 
 def _find_fix_for_launch_error(message: str) -> str:

@@ -56,9 +56,8 @@ def read_server_capacity(settings: Settings, address: str) -> ServerCapacity:
     endpoint = (address, zookeeper.client_port)
     timeout = settings.timing.client_timeout
     mntr = four_letter_words.parse_mntr(four_letter_words.send_mntr([endpoint], timeout)[endpoint] or "")
-    data_bytes = four_letter_words.metric_value(mntr, "zk_approximate_data_size")
-    znode_count = four_letter_words.metric_value(mntr, "zk_znode_count")
-    if data_bytes is None or znode_count is None:
+    used_heap_bytes = four_letter_words.estimate_used_heap_bytes(mntr)
+    if used_heap_bytes is None:
         raise UnknownFact(f"the server at {address} does not serve: nothing was done", "--path needs a member that serves")
     counts = [flag.removeprefix("-Dzookeeper.commitLogCount=") for flag in zookeeper.jvm_flags]
     counts += [str(zookeeper.extra.get("commitLogCount")), str(DEFAULT_COMMIT_LOG_COUNT)]
@@ -66,7 +65,7 @@ def read_server_capacity(settings: Settings, address: str) -> ServerCapacity:
         memory_bytes = sizing.read_total_memory_bytes()
         return ServerCapacity(
             sizing.parse_jvm_size(raised_heap.read_server_heap(settings, memory_bytes)),
-            sizing.estimate_used_heap_bytes(data_bytes, znode_count, four_letter_words.metric_value(mntr, "zk_watch_count") or 0),
+            used_heap_bytes,
             files.free_bytes(settings.node.log_dir),
             max(int(count) for count in counts if count.isdecimal()),
             sizing.parse_jvm_size(raised_heap.get_configured_heap(settings, memory_bytes)),

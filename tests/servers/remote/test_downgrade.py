@@ -1,7 +1,6 @@
 """The downgrade of docs/operations.md, with the former release's members and CLI. tests/terraform has the module's step."""
 
 import shlex
-import subprocess
 import sys
 from contextlib import ExitStack
 from pathlib import Path
@@ -9,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.lab import laptop
+from tests.lab.former_release import unpack_former_node
 from tests.lab.machines import CHECKOUT
 from tests.lab.manual import code_lines, read_section
 from tests.lab.programs import run_program
@@ -23,13 +23,7 @@ SETTINGS = deep_merge(LONG_TIMEOUTS, {"aws": {"log_group": laptop.LOG_GROUP}})
 @pytest.mark.slow
 @pytest.mark.timeout(900)
 def test_members_and_cli_go_back_while_a_client_writes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    archive = subprocess.run(
-        ["git", "archive", FORMER_RELEASE, "zkboot", "tests"], cwd=CHECKOUT, capture_output=True, check=False
-    )
-    if archive.returncode:
-        pytest.skip(f"SKIPPED, NOT PROVED: this checkout does not have the commit {FORMER_RELEASE}")
-    subprocess.run(["tar", "-x"], cwd=tmp_path, input=archive.stdout, check=True)
-    former_node = ("/usr/bin/env", f"PYTHONPATH={tmp_path}", sys.executable, "-P", "-m", "tests.lab.node")
+    former_node = unpack_former_node(FORMER_RELEASE, tmp_path)
     installed = CHECKOUT
     with laptop.open_stack_region() as region, laptop.ship_metrics_to_log_group(region) as journal, ExitStack() as stack:
         laptop.SsmAgents(region, monkeypatch)

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Mapping
 
 from zkboot.model import Mode
 from zkboot.node_protocols import ServerStats
+from zkboot.settings import sizing
 
 Endpoint = tuple[str, int]
 NOT_WHITELISTED_TEXT = "not in the whitelist"
@@ -173,6 +174,15 @@ def metric_value(mntr_values: Mapping[str, str], name: str) -> float | None:
     except (KeyError, ValueError):
         return None
     return int(value) if value.is_integer() else value
+
+
+def estimate_used_heap_bytes(mntr_values: Mapping[str, str]) -> float | None:
+    """Estimate the heap that the server needs for its tree and its watches; None if the server does not serve."""
+    data_bytes = metric_value(mntr_values, "zk_approximate_data_size")
+    znode_count = metric_value(mntr_values, "zk_znode_count")
+    if data_bytes is None or znode_count is None:
+        return None
+    return sizing.estimate_used_heap_bytes(data_bytes, znode_count, metric_value(mntr_values, "zk_watch_count") or 0)
 
 
 def _start_nonblocking_connect(endpoint: Endpoint) -> socket.socket | None:
