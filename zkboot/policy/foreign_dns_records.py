@@ -1,6 +1,12 @@
 """Keeps a cluster from changing DNS records that somebody else has made, such as those of the ensemble that it is to replace.
 
-A record is *foreign* if zkboot cannot have written it, unless it simply lists members of this cluster, as in an adoption.
+| the record | its origin | what the leader does |
+|---|---|---|
+| It is an alias, a CNAME, or has a routing policy or a health check. | foreign | It leaves the record alone. |
+| It has zkboot's TTL, and so have the names that zkboot writes together. | zkboot | It keeps the record up to date. |
+| It lists only members of this cluster, as in an adoption. | adopted | It takes the record over. |
+| None of the above. | foreign | It leaves the record alone. |
+
 `zkboot.policy.dns_ownership` decides about the records that zkboot may have written for another cluster.
 """
 
@@ -24,6 +30,12 @@ class RecordForm(Enum):
     NOT_SIMPLE = auto()  # an alias, a CNAME, or a record with a routing policy or a health check
 
 
+class RecordOrigin(Enum):
+    ZKBOOT = auto()
+    ADOPTED = auto()
+    FOREIGN = auto()
+
+
 class DnsUpdate(NamedTuple):
     changes: RecordSetChanges
     obstacles: tuple[RecordSet, ...]  # the foreign records that an operator must know of
@@ -42,38 +54,68 @@ def plan_dns_update(
     Beside an obstacle, a cluster writes no first records, because one connect string could then lead to two ensembles. A cluster
     that has records keeps them up to date, because its clients depend on them.
     """
-    written = _find_records_of_zkboot(cluster_dns_name, existing)
-    own = written | {
-        record for record, form in existing.items() if form is not RecordForm.NOT_SIMPLE and record.addresses <= member_addresses
-    }
-    changes = plan_dns_changes(cluster_dns_name, serving_addresses, member_ids, own, lending)
+    origins = _decide_origins(cluster_dns_name, existing, member_addresses)
+    own = {record: form for record, form in existing.items() if origins[record] is not RecordOrigin.FOREIGN}
+    changes = plan_dns_changes(cluster_dns_name, serving_addresses, member_ids, own.keys(), lending)
+    obstacles = _find_obstacles(existing, own.keys(), changes, member_addresses)
+    if not serving_addresses or (obstacles and RecordOrigin.ZKBOOT not in origins.values()):
+        return DnsUpdate(RecordSetChanges((), ()), obstacles)
+    write = (*_drop_writes_to_taken_names(changes, own.keys(), obstacles), *_find_records_with_wrong_ttl(own, changes))
+    return DnsUpdate(changes._replace(write=write), obstacles)
+
+
+def _decide_origins(
+    cluster_dns_name: str, existing: Mapping[RecordSet, RecordForm], member_addresses: Set[str]
+) -> dict[RecordSet, RecordOrigin]:
+    has_written = _has_names_of_zkboot(cluster_dns_name, existing)
+
+    def decide_origin(record: RecordSet, form: RecordForm) -> RecordOrigin:
+        if form is RecordForm.NOT_SIMPLE:
+            return RecordOrigin.FOREIGN
+        if form is RecordForm.LIKE_ZKBOOT and has_written:
+            return RecordOrigin.ZKBOOT
+        if record.addresses <= member_addresses:
+            return RecordOrigin.ADOPTED
+        return RecordOrigin.FOREIGN
+
+    return {record: decide_origin(record, form) for record, form in existing.items()}
+
+
+def _has_names_of_zkboot(cluster_dns_name: str, existing: Mapping[RecordSet, RecordForm]) -> bool:
+    """Whether the names of the records with zkboot's TTL show that zkboot may have written these records.
+
+    Every release writes the cluster's name and numbered names in one change. If somebody has deleted or replaced the cluster's
+    name since, the six numbered names still show their origin.
+    """
+    names = {record.name for record, form in existing.items() if form is RecordForm.LIKE_ZKBOOT}
+    has_both_kinds = names > {cluster_dns_name}
+    has_all_numbers = names >= {server_dns_name(cluster_dns_name, number) for number in ALWAYS_PUBLISHED_NUMBERS}
+    return has_both_kinds or has_all_numbers
+
+
+def _find_obstacles(
+    existing: Mapping[RecordSet, RecordForm], own: Set[RecordSet], changes: RecordSetChanges, member_addresses: Set[str]
+) -> tuple[RecordSet, ...]:
     needed_names = {record.name for record in (*own, *changes.write)}
-    obstacles = tuple(
+    return tuple(
         record
         for record in sorted(existing.keys() - own)
         if record.name in needed_names
         or record.addresses & member_addresses  # that member could never leave
         or existing[record] is RecordForm.LIKE_ZKBOOT  # beside this cluster's records, it would pass for one of them
     )
-    if not serving_addresses or (obstacles and not written):
-        return DnsUpdate(RecordSetChanges((), ()), obstacles)
+
+
+def _drop_writes_to_taken_names(
+    changes: RecordSetChanges, own: Set[RecordSet], obstacles: tuple[RecordSet, ...]
+) -> list[RecordSet]:
+    """A name with a foreign record gets no further record. If the cluster has a record there already, it is still updated."""
     taken_names = {record.name for record in obstacles}
     own_keys = {record.key for record in own}
-    write = [record for record in changes.write if record.key in own_keys or record.name not in taken_names]
-    # An adopted record gets zkboot's TTL at once. Otherwise it would become foreign when its member is gone.
+    return [record for record in changes.write if record.key in own_keys or record.name not in taken_names]
+
+
+def _find_records_with_wrong_ttl(own: Mapping[RecordSet, RecordForm], changes: RecordSetChanges) -> list[RecordSet]:
+    """An adopted record gets zkboot's TTL at once. Otherwise it would become foreign when its member is gone."""
     changed_keys = {record.key for record in (*changes.write, *changes.delete)}
-    write += [record for record in sorted(own) if existing[record] is RecordForm.OTHER_TTL and record.key not in changed_keys]
-    return DnsUpdate(changes._replace(write=tuple(write)), obstacles)
-
-
-def _find_records_of_zkboot(cluster_dns_name: str, existing: Mapping[RecordSet, RecordForm]) -> set[RecordSet]:
-    """Return the records that zkboot may have written.
-
-    Every release writes the cluster's name and numbered names in one change. If somebody has deleted or replaced the cluster's
-    name since, the six numbered names still show their origin.
-    """
-    alike = {record for record, form in existing.items() if form is RecordForm.LIKE_ZKBOOT}
-    names = {record.name for record in alike}
-    has_both_kinds = names > {cluster_dns_name}
-    has_all_numbers = names >= {server_dns_name(cluster_dns_name, number) for number in ALWAYS_PUBLISHED_NUMBERS}
-    return alike if has_both_kinds or has_all_numbers else set()
+    return [record for record in sorted(own) if own[record] is RecordForm.OTHER_TTL and record.key not in changed_keys]
