@@ -1,5 +1,7 @@
 """Gathers the facts for `zkboot.policy.dns_ownership`, each only if the decision needs it."""
 
+from functools import cached_property
+
 from zkboot.errors import UnknownFact
 from zkboot.loop.unknown_facts import read_or_unknown
 from zkboot.model import Unknown
@@ -11,9 +13,28 @@ from zkboot.world import IncompleteSearch, World
 DNS_LEFT_ALONE_SUFFIX = "; the DNS records stay as they are while this cluster is marked as inactive"
 
 
-def records_belong_to_other_cluster(world: World, view: ClusterView) -> bool:
+class ClusterPast:
+    """What the buckets say about this cluster. One update of the records reads each fact at most once, and only if needed."""
+
+    def __init__(self, world: World, view: ClusterView) -> None:
+        self._world = world
+        self._view = view
+
+    @property
+    def cluster_id(self) -> str | None:
+        identity = self._view.record or self._view.observation.disk.identity
+        return identity.cluster_id if identity else None
+
+    @cached_property
+    def is_marked(self) -> bool | Unknown:
+        """Whether this cluster has a moved marker."""
+        cluster_id = self.cluster_id
+        return cluster_id is not None and read_or_unknown(lambda: self._world.backups.has_moved_marker(cluster_id))
+
+
+def records_belong_to_other_cluster(world: World, view: ClusterView, past: ClusterPast) -> bool:
     """Whether the leader leaves the records to the active cluster. Raises UnknownFact if an operator must settle the owner."""
-    facts = _gather_dns_facts(world, view)
+    facts = _gather_dns_facts(world, view, past)
     if facts is None:
         return False
     owner, reason = decide_dns_owner(facts)
@@ -26,13 +47,7 @@ def records_belong_to_other_cluster(world: World, view: ClusterView) -> bool:
     return owner is DnsOwner.ACTIVE_CLUSTER
 
 
-def is_marked_as_inactive(world: World, view: ClusterView) -> bool:
-    """Whether this cluster is known to have a moved marker. Its DNS names are then expected to lead elsewhere."""
-    identity = view.record or view.observation.disk.identity
-    return identity is not None and read_or_unknown(lambda: world.backups.has_moved_marker(identity.cluster_id)) is True
-
-
-def _gather_dns_facts(world: World, view: ClusterView) -> DnsFacts | None:
+def _gather_dns_facts(world: World, view: ClusterView, past: ClusterPast) -> DnsFacts | None:
     """Return None if all addresses are this cluster's. So a replacement of members does not depend on another region."""
     assert view.quorum is not None
     observation = view.observation
@@ -43,16 +58,16 @@ def _gather_dns_facts(world: World, view: ClusterView) -> DnsFacts | None:
     reports = read_or_unknown(lambda: records.read_reports(world.store, observation.cluster))
     if not isinstance(reports, Unknown):
         foreign -= {report.address for report in reports.values()}
-    identity = view.record or observation.disk.identity
-    if not foreign or identity is None:
+    cluster_id = past.cluster_id
+    if not foreign or cluster_id is None:
         return None
-    is_marked = read_or_unknown(lambda: world.backups.has_moved_marker(identity.cluster_id))
+    is_marked = past.is_marked
     if is_marked is False and isinstance(reports, Unknown):
         is_marked = reports
     facts = DnsFacts(observation.cluster, observation.me.scope.region, foreign, addresses - foreign, is_marked)
     if not needs_evidence(facts):
         return facts
-    if read_or_unknown(lambda: world.backups.is_successor(identity.cluster_id)) is True:
+    if read_or_unknown(lambda: world.backups.is_successor(cluster_id)) is True:
         return facts._replace(is_successor=True)
     try:
         return facts._replace(holders=world.dns.find_address_holders(foreign, facts.region))

@@ -10,7 +10,7 @@ from zkboot.actions.context import ActionContext
 from zkboot.actions.state_writes import report_membership_if_changed
 from zkboot.actions.terminated_instances import abandon_dead_launch_hooks, complete_dead_termination_hooks, delete_old_reports
 from zkboot.errors import UnknownFact, ZkbootError
-from zkboot.loop.dns_ownership import DNS_LEFT_ALONE_SUFFIX, is_marked_as_inactive, records_belong_to_other_cluster
+from zkboot.loop.dns_ownership import DNS_LEFT_ALONE_SUFFIX, ClusterPast, records_belong_to_other_cluster
 from zkboot.loop.lifecycle_hooks import extend_hooks_of_dead_hosts
 from zkboot.loop.lost_acls import repair_lost_acls
 from zkboot.loop.node_state import NodeState
@@ -21,6 +21,7 @@ from zkboot.policy.housekeeping import (
     decide_name_lending,
     quick_checks_may_follow,
     should_refresh_secrets,
+    should_report_foreign_records,
     should_update_dns_records,
 )
 from zkboot.policy.restarting_members import find_servers_to_keep_in_dns
@@ -167,7 +168,8 @@ def update_dns_records(world: World, view: ClusterView) -> str:
         return ""
     assert view.quorum is not None
     world = world._replace(dns=world.dns.follow_stack())
-    if records_belong_to_other_cluster(world, view):
+    past = ClusterPast(world, view)
+    if records_belong_to_other_cluster(world, view, past):
         return Postponement(DNS_LEFT_ALONE_SUFFIX)
     addresses = {server.id: server.address for server in members_to_publish_in_dns(view)}
     kept = find_servers_to_keep_in_dns(view)
@@ -176,6 +178,6 @@ def update_dns_records(world: World, view: ClusterView) -> str:
     try:
         return world.dns.update_records(serving, frozenset(addresses), decide_name_lending(view), member_addresses)
     except ForeignDnsRecords:
-        if is_marked_as_inactive(world, view):
-            return Postponement(DNS_LEFT_ALONE_SUFFIX)
-        raise
+        if should_report_foreign_records(past.is_marked):
+            raise
+        return Postponement(DNS_LEFT_ALONE_SUFFIX)

@@ -30,6 +30,11 @@ def should_update_dns_records(view: ClusterView) -> bool:
     return view.quorum is not None and (view.is_leader or view.observation.listed_in_dns is True)
 
 
+def should_report_foreign_records(is_marked: bool | Unknown) -> bool:
+    """Whether foreign DNS records are a failure. The names of a cluster with a moved marker are expected to lead elsewhere."""
+    return is_marked is not True
+
+
 def decide_name_lending(view: ClusterView) -> NameLending:
     """Return which DNS names may be lent, and to which members. While the group is unknown, no further name is lent.
 

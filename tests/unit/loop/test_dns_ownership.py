@@ -147,6 +147,14 @@ def test_only_an_inactive_cluster_does_not_report_foreign_records(
     assert outcome in leader.update(set(), [])
 
 
+def test_one_update_reads_the_marker_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    leader = Leader(tmp_path, monkeypatch)
+    leader.has_foreign_records = True
+    answers = [False, True]
+    monkeypatch.setattr(leader.world.backups, "has_moved_marker", lambda _: answers.pop(0))
+    assert leader.update({STRANGER}, []) == FOREIGN
+
+
 def test_a_cluster_heals_its_own_records_while_a_region_is_down(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     assert Leader(tmp_path, monkeypatch).update({MEMBER, FORMER_MEMBER, STRANGER}, None) == WRITTEN
 
