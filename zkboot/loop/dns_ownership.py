@@ -13,6 +13,10 @@ from zkboot.world import IncompleteSearch, World
 DNS_LEFT_ALONE_SUFFIX = "; the DNS records stay as they are while this cluster is marked as inactive"
 
 
+class DisputedDnsRecords(UnknownFact):
+    """The records look like those of zkboot, but another cluster may use them. They stay as they are."""
+
+
 class ClusterPast:
     """What the buckets say about this cluster. One update of the records reads each fact at most once, and only if needed."""
 
@@ -33,15 +37,18 @@ class ClusterPast:
 
 
 def records_belong_to_other_cluster(world: World, view: ClusterView, past: ClusterPast) -> bool:
-    """Whether the leader leaves the records to the active cluster. Raises UnknownFact if an operator must settle the owner."""
+    """Whether the leader leaves the records to the active cluster.
+
+    Raises DisputedDnsRecords if an operator must settle the owner, and UnknownFact.
+    """
     facts = _gather_dns_facts(world, view, past)
     if facts is None:
         return False
     owner, reason = decide_dns_owner(facts)
     if owner is DnsOwner.OTHER_CLUSTER:
-        raise UnknownFact(reason, f"find out which of the two clusters the clients use; see {SHARED_NAME_PAGE}")
+        raise DisputedDnsRecords(reason, f"find out which of the two clusters the clients use; see {SHARED_NAME_PAGE}")
     if owner is DnsOwner.UNKNOWN:
-        raise UnknownFact(
+        raise DisputedDnsRecords(
             reason, f"if no other cluster uses these records, or its region is lost, delete them; see {SHARED_NAME_PAGE}"
         )
     return owner is DnsOwner.ACTIVE_CLUSTER

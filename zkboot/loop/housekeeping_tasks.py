@@ -10,7 +10,7 @@ from zkboot.actions.context import ActionContext
 from zkboot.actions.state_writes import report_membership_if_changed
 from zkboot.actions.terminated_instances import abandon_dead_launch_hooks, complete_dead_termination_hooks, delete_old_reports
 from zkboot.errors import UnknownFact, ZkbootError
-from zkboot.loop.dns_ownership import DNS_LEFT_ALONE_SUFFIX, ClusterPast, records_belong_to_other_cluster
+from zkboot.loop.dns_ownership import DNS_LEFT_ALONE_SUFFIX, ClusterPast, DisputedDnsRecords, records_belong_to_other_cluster
 from zkboot.loop.lifecycle_hooks import extend_hooks_of_dead_hosts
 from zkboot.loop.lost_acls import repair_lost_acls
 from zkboot.loop.node_state import NodeState
@@ -123,7 +123,7 @@ def run_housekeeping(context: ActionContext, node_state: NodeState) -> Housekeep
     """
     message_suffix = ""
     warns = False
-    failures: dict[str, str] = {}
+    failures: dict[str, Exception] = {}
     errors_to_raise: list[Exception] = []
     outcomes: dict[str, TaskOutcome] = {}
     for name, task in HOUSEKEEPING_TASKS.items():
@@ -137,11 +137,11 @@ def run_housekeeping(context: ActionContext, node_state: NodeState) -> Housekeep
         except Exception as error:
             if not isinstance(error, UnknownFact):
                 errors_to_raise.append(error)
-            failures[name] = str(error) or type(error).__name__
+            failures[name] = error
             outcomes[name] = TaskOutcome.FAILED
-            message_suffix += f"; could not {name}: {failures[name]}"
+            message_suffix += f"; could not {name}: {_describe_failure(error)}"
     if context.settings.dns.name and not context.decision.change:
-        record_dns_failure(node_state, context.view, failures.get(DNS_TASK_NAME, ""))
+        record_dns_failure(node_state, context.view, failures.get(DNS_TASK_NAME))
     if errors_to_raise:
         bugs = [error for error in errors_to_raise if not isinstance(error, ZkbootError)]
         first_error = (bugs or errors_to_raise)[0]
@@ -151,14 +151,19 @@ def run_housekeeping(context: ActionContext, node_state: NodeState) -> Housekeep
     return HousekeepingResult(message_suffix, warns or bool(failures), is_settled)
 
 
-def record_dns_failure(node_state: NodeState, view: ClusterView, failure: str) -> None:
+def _describe_failure(error: Exception) -> str:
+    return str(error) or type(error).__name__
+
+
+def record_dns_failure(node_state: NodeState, view: ClusterView, error: Exception | None) -> None:
     """Store for the metrics and for `status` why the leader cannot update the DNS records, and since when."""
     if view.quorum is None or not view.is_leader:
         node_state.fields.pop("dns_failure", None)
     else:
-        if failure and not node_state.fields.get("dns_failure"):
+        if error and not node_state.fields.get("dns_failure"):
             node_state.set_timestamp("dns_failed")
-        node_state.fields["dns_failure"] = failure
+        node_state.fields["dns_failure"] = _describe_failure(error) if error else ""
+        node_state.fields["dns_conflict"] = isinstance(error, ForeignDnsRecords | DisputedDnsRecords)
     node_state.save()
 
 

@@ -44,6 +44,7 @@ class NodeStateFields(TypedDict, total=False):
     not_in_dns: list[str]  # the instances that this leader leaves out of the DNS name because they do not answer it
     crowded: bool  # the quorum depends on one zone, although the subnets allow better
     dns_failure: str  # why this leader could not update the DNS records; "" if they are right
+    dns_conflict: bool  # the cause of `dns_failure` is that the records may be somebody else's
 
     # The `TimestampKey` fields, in seconds since boot:
     started: float  # when zkboot last started the server

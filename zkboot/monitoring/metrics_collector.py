@@ -96,6 +96,7 @@ def publish_metrics(settings: Settings, outcome: CycleOutcome) -> None:
     extra_fields = outcome.fields
     if values.get("DnsFailure"):
         extra_fields["DnsError"] = node_state.get("dns_failure", "")
+        extra_fields["DnsConflict"] = node_state.get("dns_conflict")
     if "HeapUsed" in values:
         with contextlib.suppress(OSError):
             extra_fields[HEAP_FIELD] = sizing.parse_jvm_size(

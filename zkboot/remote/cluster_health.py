@@ -209,7 +209,7 @@ def find_rollout_blockers(
         yield ZkbootError(f"{problem}; {member.console_summary}" if member.console_summary else problem, fix)
     leader = derive_ensemble_metrics(facts)
     if leader.get("DnsFailure", 0) > DNS_FAILURE_GRACE_SECONDS and facts.desired:
-        yield _describe_dns_failure(str(leader.get("DnsError")))
+        yield _describe_dns_failure(health_reasons.parse_dns_failure_from_metrics(leader))
     awaits_launch = (
         facts.is_refreshing or leader.get("ZoneMajority") or any(describe_pending_scaling(facts.members, facts.desired))
     )
@@ -240,14 +240,12 @@ def find_rollout_blockers(
         )
 
 
-def _describe_dns_failure(leaders_error: str) -> ZkbootError:
-    """If the records may be somebody else's, the leader's error names a page. No way to Route 53 is missing then."""
-    page_advice = f"see {SHARED_NAME_PAGE}"
-    cause, names_page, _ = leaders_error.partition(f"; {page_advice}")
-    access_advice = "give the subnets a way to Route 53 (an endpoint, NAT or http_proxy), and let the role change the records"
-    return ZkbootError(
-        f"the leader cannot update the DNS records: {summarize_cause(cause)}", page_advice if names_page else access_advice
-    )
+def _describe_dns_failure(failure: health_reasons.DnsFailure) -> ZkbootError:
+    if failure.is_conflict:
+        fix = f"see {SHARED_NAME_PAGE}"
+    else:
+        fix = "give the subnets a way to Route 53 (an endpoint, NAT or http_proxy), and let the role change the records"
+    return ZkbootError(f"the leader cannot update the DNS records: {summarize_cause(failure.text)}", fix)
 
 
 def find_blocking_suspensions(facts: ClusterFacts) -> list[SuspendedProcess]:

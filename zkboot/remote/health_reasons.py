@@ -1,7 +1,7 @@
 """The reasons why a member is not healthy, or has refused a request. This module does no I/O.
 
-Images up to 0.8.0 give a reason only as text. Only this module draws conclusions from text, and only from the text of released
-images, which no longer changes.
+Images up to 0.8.0 give a reason only as text, and images up to 0.17.0 the cause of a DNS failure. Only this module draws
+conclusions from text, and only from the text of released images, which no longer changes.
 """
 
 import re
@@ -14,6 +14,9 @@ from zkboot.model import ReasonCode
 # only instance with data, so it is never shown.
 OLD_WAIT_STEP_PATTERN = re.compile(r"\. If (that instance is beyond help|an instance hangs)[^`]*`[^`]*`|; next step: .*")
 OLD_HALT_CHOICES_PATTERN = re.compile(r"((\.|, and|:) [Aa]n operator must choose|\. To continue from these backups): .*")
+# Images up to 0.17.0 show a conflict over the DNS records only by this end of their error. Later images keep the end,
+# because the CLI of 0.17.0 looks for it.
+DNS_CONFLICT_SUFFIX = "; see docs/rehearsals-and-moves.md#two-clusters-have-one-dns-name"
 
 
 class UnhealthyReason(NamedTuple):
@@ -56,6 +59,21 @@ def _parse_reason_of_old_image(text: str) -> UnhealthyReason:
         return UnhealthyReason(text, ReasonCode.CRASH_LOOP)
     first, *others = text.partition(" must choose: ")[2].split("; `")
     return UnhealthyReason(text, choices=(first, *(f"`{other}" for other in others)) if first else ())
+
+
+class DnsFailure(NamedTuple):
+    """Why the leader cannot update the DNS records."""
+
+    text: str
+    is_conflict: bool  # the records may be somebody else's
+
+
+def parse_dns_failure_from_metrics(metrics: Mapping[str, Any]) -> DnsFailure:
+    text = str(metrics.get("DnsError"))
+    is_conflict = metrics.get("DnsConflict")
+    if is_conflict is None:
+        is_conflict = text.endswith(DNS_CONFLICT_SUFFIX)
+    return DnsFailure(text.removesuffix(DNS_CONFLICT_SUFFIX), bool(is_conflict))
 
 
 def is_duplicate_request_error(errors: str, copies: int) -> bool:

@@ -313,3 +313,13 @@ def test_foreign_dns_records_get_no_advice_on_routes_and_permissions() -> None:
     advice = "see docs/rehearsals-and-moves.md#two-clusters-have-one-dns-name"
     (blocker,) = cluster_health.find_rollout_blockers(cluster(NAMELESS | {"DnsError": f"not ours; {advice}"}, FOLLOWS, FOLLOWS))
     assert (blocker.problem, blocker.next_step) == ("the leader cannot update the DNS records: not ours", advice)
+
+
+@pytest.mark.parametrize(
+    ("is_conflict", "error", "advice"),
+    [(True, "not ours", "see docs/"), (False, f"denied{health_reasons.DNS_CONFLICT_SUFFIX}", "give the subnets a way")],
+)
+def test_the_words_of_a_present_leader_do_not_choose_the_advice_on_dns(is_conflict: bool, error: str, advice: str) -> None:
+    leader = NAMELESS | {"DnsError": error, "DnsConflict": is_conflict}
+    (blocker,) = cluster_health.find_rollout_blockers(cluster(leader, FOLLOWS, FOLLOWS))
+    assert blocker.next_step.startswith(advice)

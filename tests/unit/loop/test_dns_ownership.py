@@ -14,6 +14,7 @@ from zkboot.errors import UnknownFact
 from zkboot.loop import housekeeping_tasks
 from zkboot.model import ClusterIdentity
 from zkboot.policy.dns_ownership import AddressHolder
+from zkboot.remote.health_reasons import DNS_CONFLICT_SUFFIX
 from zkboot.world import ForeignDnsRecords, IncompleteSearch, World
 
 MEMBER, FORMER_MEMBER, STRANGER = "10.0.0.1", "10.0.0.2", "10.1.0.1"
@@ -33,6 +34,7 @@ class Leader(Site):
             moved_marker.write_marker(make_repository(self.copies), "c", moved_marker.MovedMarker("new", 1))
         self.me = SimpleNamespace(scope=self.record.scope, address=MEMBER)
         self.has_foreign_records = False
+        self.node_state: Any = SimpleNamespace(fields={}, set_timestamp=lambda _: None, save=lambda: None)
         self.record = RECORD._replace(cluster_id="c", generation=1, created=(1,), source="")
         self.disk = SimpleNamespace(identity=ClusterIdentity("c", 1))
         patch.setattr("zkboot.record.store.read_reports", lambda *_: {"i-2": SimpleNamespace(address=FORMER_MEMBER)})
@@ -68,6 +70,7 @@ class Leader(Site):
         try:
             return housekeeping_tasks.update_dns_records(world, view)
         except UnknownFact as error:
+            housekeeping_tasks.record_dns_failure(self.node_state, view, error)
             return str(error)
 
 
@@ -153,6 +156,25 @@ def test_one_update_reads_the_marker_once(tmp_path: Path, monkeypatch: pytest.Mo
     answers = [False, True]
     monkeypatch.setattr(leader.world.backups, "has_moved_marker", lambda _: answers.pop(0))
     assert leader.update({STRANGER}, []) == FOREIGN
+
+
+@pytest.mark.parametrize("holders", [hold(1, THERE, "test"), None], ids=["another cluster", "a doubt"])
+def test_disputed_records_are_a_conflict_also_for_the_cli_of_0_17_0(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, holders: list[AddressHolder] | None
+) -> None:
+    leader = Leader(tmp_path, monkeypatch)
+    assert leader.update(STRANGERS, holders).endswith(DNS_CONFLICT_SUFFIX)
+    assert leader.node_state.fields["dns_conflict"]
+
+
+def test_foreign_records_are_a_conflict_and_a_refusal_is_none(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    leader = Leader(tmp_path, monkeypatch)
+    leader.has_foreign_records = True
+    leader.update(set(), [])
+    assert leader.node_state.fields["dns_conflict"]
+    monkeypatch.setattr(housekeeping_tasks, "decide_name_lending", lambda _: deny())
+    leader.update(set(), [])
+    assert not leader.node_state.fields["dns_conflict"]
 
 
 def test_a_cluster_heals_its_own_records_while_a_region_is_down(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -108,6 +108,12 @@ def test_each_fault_reaches_its_metric_with_its_words(member: Member) -> None:
     assert member.values("LostAcls", "AuthProblem", "ZoneMajority", "DnsFailure") == [0, 0, 0, 0]
 
 
+@pytest.mark.parametrize("is_conflict", [True, False])
+def test_a_failure_of_dns_says_whether_it_is_a_conflict(member: Member, is_conflict: bool) -> None:
+    member.node_state |= {"dns_failure": "no", "dns_failed": SINCE_BOOT, "dns_conflict": is_conflict}
+    assert member.publish(HEALTHY_OUTCOME)["DnsConflict"] is is_conflict
+
+
 def test_a_failure_of_dns_counts_from_its_first_moment(member: Member) -> None:
     member.node_state |= {"dns_failure": "denied", "dns_failed": SINCE_BOOT}
     assert member.values("DnsFailure") == [1]
