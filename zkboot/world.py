@@ -221,10 +221,12 @@ class DnsRecords:
         member_ids: frozenset[int],
         lending: NameLending = LEND_TO_ANY_MEMBER,
         member_addresses: frozenset[str] = frozenset(),
+        select_former_addresses: Callable[[frozenset[str]], frozenset[str]] = lambda _: frozenset(),
     ) -> str:
         """Point the records at these addresses, which are given by server id. `member_ids` has all members, serving or not.
 
         Somebody else's record is taken over only if it has nothing but serving addresses and `member_addresses`.
+        If too few names are left to show who has written them, `select_former_addresses` is asked about their other addresses.
         Return a suffix for the cycle's message if a record was changed, else "". Raises ForeignDnsRecords.
         """
         return ""

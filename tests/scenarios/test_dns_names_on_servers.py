@@ -127,6 +127,27 @@ def test_the_numbered_names_stay_with_their_members_through_two_patches(
             assert after[name] == before[name] or len(before[name]) > 1 or not before[name] <= after[NAME], history
 
 
+@pytest.mark.slow
+def test_a_start_from_zero_knows_its_last_name_by_the_former_member(region: Region, zone: str) -> None:
+    zk = region.group(1, settings={"dns": {"zone_id": zone, "name": NAME}})
+    zk.wait_serving(1)
+    zk.wait_until(lambda: names(region, zone), "the names are written")
+    written = names(region, zone).keys()
+    zk.scale(0)
+    zk.wait_until(lambda: not zk.living, "the group is empty")
+    route53 = region.client("route53")
+    deletions = [
+        {"Action": "DELETE", "ResourceRecordSet": record}
+        for record in route53.list_resource_record_sets(HostedZoneId=zone)["ResourceRecordSets"]
+        if record["Type"] == "A" and not record["Name"].startswith("zk-6.")
+    ]
+    route53.change_resource_record_sets(HostedZoneId=zone, ChangeBatch={"Changes": deletions})
+    zk.scale(1)
+    zk.wait_serving(1)
+    wanted = {name: {zk.leader().address} for name in written}
+    zk.wait_until(lambda: names(region, zone) == wanted, "all names lead to the new member")
+
+
 @pytest.mark.long
 def test_clients_that_know_one_name_outlive_the_replacement_of_all_members(region: Region, zone: str, tmp_path: Path) -> None:
     settings = {"dns": {"zone_id": zone, "name": NAME}, "zookeeper": {"max_session_timeout": 40_000}}  # as in production

@@ -39,6 +39,8 @@ OBSTACLES = {
     "weights": [record(label, TTL=30, SetIdentifier="old", Weight=1) for label in ("zk", "zk-1")],
     "a member and a stranger": [record("zk-20", MEMBERS[1], STRANGER)],
     "one address of a member": [record("zk-1"), record("zk-2", MEMBERS[1])],
+    "one address of a member, with a short TTL": [record("zk-1", TTL=30), record("zk-2", MEMBERS[1], TTL=30)],
+    "the last three numbers, with a short TTL": [record(f"zk-{number}", TTL=30) for number in (4, 5, 6)],
 }
 
 
@@ -108,6 +110,23 @@ def test_a_running_cluster_keeps_its_other_records_up_to_date(zone: Zone, foreig
     with pytest.raises(UnknownFact, match="it has not written"):
         zone.update(PATCHED)
     assert foreign in zone.listing() and zone.names.list_addresses() == set(PATCHED.values())
+
+
+def test_a_start_writes_the_deleted_names_again(zone: Zone) -> None:
+    zone.update(MEMBERS)
+    zone.change("DELETE", *(one for one in zone.listing() if not one["Name"].startswith(("zk-4", "zk-5", "zk-6"))))
+    zone.names.update_records(PATCHED, frozenset(PATCHED), select_former_addresses=frozenset(MEMBERS.values()).intersection)
+    assert zone.leads_to(PATCHED) and zone.names.list_addresses() == set(PATCHED.values())
+
+
+def test_a_member_can_leave_after_the_names_of_the_clients_became_aliases(zone: Zone) -> None:
+    aliases = [ALIAS | {"Name": f"{label}.orders.internal."} for label in ("zk", "zk-1", "zk-2", "zk-3")]
+    zone.update(MEMBERS)
+    zone.change("UPSERT", *aliases)
+    staying = {number: MEMBERS[number] for number in (2, 3)}
+    with pytest.raises(UnknownFact, match="it has not written"):
+        zone.names.update_records(staying, frozenset(staying), member_addresses=frozenset(MEMBERS.values()))
+    assert not zone.names.resolves_to(MEMBERS[1]) and all(one in zone.listing() for one in aliases)
 
 
 def test_an_adoption_takes_over_the_records_of_its_members_for_good(zone: Zone) -> None:

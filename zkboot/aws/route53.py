@@ -1,5 +1,6 @@
 """Maintains the members' DNS records in a hosted zone of Route 53 (the settings' section `dns`)."""
 
+from collections.abc import Callable
 from typing import Any
 
 from botocore.exceptions import ClientError
@@ -12,7 +13,7 @@ from zkboot.model import MAX_SERVER_ID
 from zkboot.policy import dns_names
 from zkboot.policy.dns_names import LEND_TO_ANY_MEMBER, NameLending, RecordSet, RecordSetChanges
 from zkboot.policy.dns_ownership import SHARED_NAME_PAGE, AddressHolder
-from zkboot.policy.foreign_dns_records import RecordForm, plan_dns_update
+from zkboot.policy.foreign_dns_records import RecordForm, find_unexplained_addresses, plan_dns_update
 from zkboot.settings.keys import Dns, Settings
 from zkboot.world import NO_DNS_RECORDS, DnsRecords, ForeignDnsRecords
 
@@ -52,6 +53,7 @@ class Route53MemberNames(DnsRecords):
         member_ids: frozenset[int],
         lending: NameLending = LEND_TO_ANY_MEMBER,
         member_addresses: frozenset[str] = frozenset(),
+        select_former_addresses: Callable[[frozenset[str]], frozenset[str]] = lambda _: frozenset(),
     ) -> str:
         """Change the records that differ from the wanted records.
 
@@ -62,7 +64,9 @@ class Route53MemberNames(DnsRecords):
         existing = self.list_member_record_sets()
         forms = {record_set: classify_record(fields) for record_set, fields in existing.items()}
         member_addresses = member_addresses.union(serving_addresses.values())
-        edit, obstacles = plan_dns_update(name, serving_addresses, member_ids, member_addresses, forms, lending)
+        unexplained = find_unexplained_addresses(name, forms, member_addresses)
+        former_addresses = select_former_addresses(unexplained) if unexplained else frozenset()
+        edit, obstacles = plan_dns_update(name, serving_addresses, member_ids, member_addresses, forms, lending, former_addresses)
         if has_changes := bool(edit.write or edit.delete):
             self._change_records(edit, existing)
         if obstacles:

@@ -6,7 +6,14 @@ from zkboot.errors import UnknownFact
 from zkboot.loop.unknown_facts import read_or_unknown
 from zkboot.model import Unknown
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.policy.dns_ownership import SHARED_NAME_PAGE, DnsFacts, DnsOwner, decide_dns_owner, needs_evidence
+from zkboot.policy.dns_ownership import (
+    SHARED_NAME_PAGE,
+    DnsFacts,
+    DnsOwner,
+    decide_dns_owner,
+    drop_reused_addresses,
+    needs_evidence,
+)
 from zkboot.record import store as records
 from zkboot.world import IncompleteSearch, World
 
@@ -18,7 +25,7 @@ class DisputedDnsRecords(UnknownFact):
 
 
 class ClusterPast:
-    """What the buckets say about this cluster. One update of the records reads each fact at most once, and only if needed."""
+    """This cluster's marker and former members. One update of the records reads them at most once, and only if needed."""
 
     def __init__(self, world: World, view: ClusterView) -> None:
         self._world = world
@@ -34,6 +41,32 @@ class ClusterPast:
         """Whether this cluster has a moved marker."""
         cluster_id = self.cluster_id
         return cluster_id is not None and read_or_unknown(lambda: self._world.backups.has_moved_marker(cluster_id))
+
+    @cached_property
+    def reported_addresses(self) -> frozenset[str] | Unknown:
+        """The addresses of the present and former instances whose reports are still there."""
+        reports = read_or_unknown(lambda: records.read_reports(self._world.store, self._view.observation.cluster))
+        return reports if isinstance(reports, Unknown) else frozenset(report.address for report in reports.values())
+
+    def select_former_addresses(self, addresses: frozenset[str]) -> frozenset[str]:
+        """Return those of these addresses that this cluster has had, and that nobody else has now. Raises UnknownFact.
+
+        Only this region must answer, because EC2 gives a former member's address to another instance only in the same VPC.
+        """
+        if isinstance(self.reported_addresses, Unknown):
+            raise UnknownFact(f"it is unknown whether they lead to former members ({self.reported_addresses.why})")
+        reported = addresses & self.reported_addresses
+        if not reported:
+            return frozenset()
+        observation = self._view.observation
+        region = observation.me.scope.region
+        try:
+            holders = self._world.dns.find_address_holders(reported, region)
+        except IncompleteSearch as error:
+            if region in error.silent_regions:
+                raise
+            holders = error.holders
+        return drop_reused_addresses(reported, holders, observation.cluster, region)
 
 
 def records_belong_to_other_cluster(world: World, view: ClusterView, past: ClusterPast) -> bool:
@@ -62,15 +95,15 @@ def _gather_dns_facts(world: World, view: ClusterView, past: ClusterPast) -> Dns
     foreign = addresses - {server.address for server in view.quorum.configuration.servers}
     if not foreign:
         return None
-    reports = read_or_unknown(lambda: records.read_reports(world.store, observation.cluster))
-    if not isinstance(reports, Unknown):
-        foreign -= {report.address for report in reports.values()}
+    reported = past.reported_addresses
+    if not isinstance(reported, Unknown):
+        foreign -= reported
     cluster_id = past.cluster_id
     if not foreign or cluster_id is None:
         return None
     is_marked = past.is_marked
-    if is_marked is False and isinstance(reports, Unknown):
-        is_marked = reports
+    if is_marked is False and isinstance(reported, Unknown):
+        is_marked = reported
     facts = DnsFacts(observation.cluster, observation.me.scope.region, foreign, addresses - foreign, is_marked)
     if not needs_evidence(facts):
         return facts

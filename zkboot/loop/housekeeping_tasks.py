@@ -43,6 +43,7 @@ class HousekeepingTask(NamedTuple):
     runs_when_unhealthy: bool = False
     urgent: bool = False  # if the task fails or is postponed, the next check is a full check
     warns: bool = False  # the task's suffix is logged although the node is healthy
+    waits_for: str = ""  # the name of an earlier task; if that task fails, this task is skipped
 
 
 HOUSEKEEPING_TASKS = {
@@ -100,10 +101,11 @@ HOUSEKEEPING_TASKS = {
         runs_when_unhealthy=True,
         urgent=True,
     ),
-    # This follows the DNS records, because the reports prove that their addresses were this cluster's.
+    # This waits for the DNS records, because the reports prove that their addresses were this cluster's.
     "delete old reports": HousekeepingTask(
         "The leader deletes the reports of instances that EC2 no longer lists, if no later decision can need these reports.",
         lambda context: delete_old_reports(context.world, context.settings, context.view),
+        waits_for=DNS_TASK_NAME,
     ),
 }
 
@@ -117,7 +119,7 @@ class HousekeepingResult(NamedTuple):
 
 
 def run_housekeeping(context: ActionContext, node_state: NodeState) -> HousekeepingResult:
-    """Run the tasks that are due. A failed task does not stop the other tasks.
+    """Run the tasks that are due. A failed task stops only the tasks that wait for it.
 
     An error other than UnknownFact is raised after the last task. Of several such errors, the first bug is raised.
     """
@@ -128,6 +130,8 @@ def run_housekeeping(context: ActionContext, node_state: NodeState) -> Housekeep
     outcomes: dict[str, TaskOutcome] = {}
     for name, task in HOUSEKEEPING_TASKS.items():
         if not task.runs_when_unhealthy and context.decision.action is not Action.HEALTHY:
+            continue
+        if task.waits_for in failures:
             continue
         try:
             if task_suffix := task.run(context):
@@ -180,8 +184,9 @@ def update_dns_records(world: World, view: ClusterView) -> str:
     kept = find_servers_to_keep_in_dns(view)
     serving = {server_id: address for server_id, address in addresses.items() if server_id in kept}
     member_addresses = frozenset({view.observation.me.address, *(server.address for server in view.quorum.configuration.servers)})
+    lending = decide_name_lending(view)
     try:
-        return world.dns.update_records(serving, frozenset(addresses), decide_name_lending(view), member_addresses)
+        return world.dns.update_records(serving, frozenset(addresses), lending, member_addresses, past.select_former_addresses)
     except ForeignDnsRecords:
         if should_report_foreign_records(past.is_marked):
             raise

@@ -15,7 +15,7 @@ needs no answer from that region, because it has marked the old cluster.
 A server's silence proves nothing here, because two regions seldom have a route to each other's members.
 """
 
-from collections.abc import Set
+from collections.abc import Iterable, Set
 from enum import Enum, auto
 from typing import NamedTuple
 
@@ -94,6 +94,11 @@ def _find_members_of_other_cluster(facts: DnsFacts) -> list[AddressHolder]:
     namesakes = [holder for holder in facts.holders if holder.cluster == facts.cluster and holder.region != facts.region]
     neighbours = [holder for holder in facts.holders if holder.cluster not in ("", facts.cluster)]
     return namesakes or (neighbours if hold_most_addresses(neighbours, facts.foreign_addresses) else [])
+
+
+def drop_reused_addresses(addresses: Set[str], holders: Iterable[AddressHolder], cluster: str, region: str) -> frozenset[str]:
+    """Return the addresses of former members that EC2 has not given to an instance outside this cluster since."""
+    return frozenset(addresses - {holder.address for holder in holders if (holder.cluster, holder.region) != (cluster, region)})
 
 
 def hold_most_addresses(holders: list[AddressHolder], addresses: Set[str]) -> bool:

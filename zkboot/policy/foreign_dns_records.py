@@ -4,8 +4,12 @@
 |---|---|---|
 | It is an alias, a CNAME, or has a routing policy or a health check. | foreign | It leaves the record alone. |
 | It has zkboot's TTL, and so have the names that zkboot writes together. | zkboot | It keeps the record up to date. |
+| It has zkboot's TTL, and all such records lead to present or former members. | zkboot | It keeps the record up to date. |
 | It lists only members of this cluster, as in an adoption. | adopted | It takes the record over. |
 | None of the above. | foreign | It leaves the record alone. |
+
+The addresses prove the origin of all records with zkboot's TTL, or of none. Otherwise the leader would write the missing names,
+and a foreign record with that TTL would then pass for one of its own.
 
 `zkboot.policy.dns_ownership` decides about the records that zkboot may have written for another cluster.
 """
@@ -48,13 +52,15 @@ def plan_dns_update(
     member_addresses: Set[str],
     existing: Mapping[RecordSet, RecordForm],
     lending: NameLending,
+    former_addresses: Set[str],
 ) -> DnsUpdate:
     """Return the changes of `plan_dns_changes` that touch no foreign record, and the foreign records that are in the way.
 
     Beside an obstacle, a cluster writes no first records, because one connect string could then lead to two ensembles. A cluster
-    that has records keeps them up to date, because its clients depend on them.
+    that has records keeps them up to date, because its clients depend on them. `former_addresses` are those of former members,
+    which nobody else has now.
     """
-    origins = _decide_origins(cluster_dns_name, existing, member_addresses)
+    origins = _decide_origins(cluster_dns_name, existing, member_addresses, former_addresses)
     own = {record: form for record, form in existing.items() if origins[record] is not RecordOrigin.FOREIGN}
     changes = plan_dns_changes(cluster_dns_name, serving_addresses, member_ids, own.keys(), lending)
     obstacles = _find_obstacles(existing, own.keys(), changes, member_addresses)
@@ -64,10 +70,20 @@ def plan_dns_update(
     return DnsUpdate(changes._replace(write=write), obstacles)
 
 
-def _decide_origins(
+def find_unexplained_addresses(
     cluster_dns_name: str, existing: Mapping[RecordSet, RecordForm], member_addresses: Set[str]
+) -> frozenset[str]:
+    """Return the addresses that must be those of former members, if the records with zkboot's TTL are to count as zkboot's."""
+    if _has_names_of_zkboot(cluster_dns_name, existing):
+        return frozenset()
+    listed = {address for record, form in existing.items() if form is RecordForm.LIKE_ZKBOOT for address in record.addresses}
+    return frozenset(listed - member_addresses)
+
+
+def _decide_origins(
+    cluster_dns_name: str, existing: Mapping[RecordSet, RecordForm], member_addresses: Set[str], former_addresses: Set[str]
 ) -> dict[RecordSet, RecordOrigin]:
-    has_written = _has_names_of_zkboot(cluster_dns_name, existing)
+    has_written = find_unexplained_addresses(cluster_dns_name, existing, member_addresses) <= former_addresses
 
     def decide_origin(record: RecordSet, form: RecordForm) -> RecordOrigin:
         if form is RecordForm.NOT_SIMPLE:

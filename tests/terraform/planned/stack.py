@@ -22,7 +22,7 @@ class HostedZone(DnsRecords):
         self.records: set[dns_names.RecordSet] = set()
         self.refuses: set[str] = set()  # "read", "write"
 
-    def update_records(self, serving_addresses: dict[int, str], member_ids: frozenset[int], lending, _) -> str:
+    def update_records(self, serving_addresses: dict[int, str], member_ids: frozenset[int], lending, *_) -> str:
         self._ask("read")
         edit = dns_names.plan_dns_changes(DNS_NAME, serving_addresses, member_ids, self.records, lending)
         if edit.write or edit.delete:

@@ -34,6 +34,7 @@ class Leader(Site):
             moved_marker.write_marker(make_repository(self.copies), "c", moved_marker.MovedMarker("new", 1))
         self.me = SimpleNamespace(scope=self.record.scope, address=MEMBER)
         self.has_foreign_records = False
+        self.unexplained: frozenset[str] = frozenset()  # the addresses of records whose names do not show their origin
         self.node_state: Any = SimpleNamespace(fields={}, set_timestamp=lambda _: None, save=lambda: None)
         self.record = RECORD._replace(cluster_id="c", generation=1, created=(1,), source="")
         self.disk = SimpleNamespace(identity=ClusterIdentity("c", 1))
@@ -52,8 +53,9 @@ class Leader(Site):
                 raise IncompleteSearch({"us-east-1": UnknownFact("no answer")}, tuple(holders))
             return tuple(holders)
 
-        def write(*_: object) -> str:
-            if self.has_foreign_records:
+        def write(*arguments: Any) -> str:
+            select_former_addresses = arguments[-1]
+            if self.has_foreign_records or (self.unexplained and select_former_addresses(self.unexplained) != self.unexplained):
                 raise ForeignDnsRecords(FOREIGN)
             return WRITTEN
 
@@ -175,6 +177,34 @@ def test_foreign_records_are_a_conflict_and_a_refusal_is_none(tmp_path: Path, mo
     monkeypatch.setattr(housekeeping_tasks, "decide_name_lending", lambda _: deny())
     leader.update(set(), [])
     assert not leader.node_state.fields["dns_conflict"]
+
+
+@pytest.mark.parametrize(
+    ("address", "holders", "outcome"),
+    [
+        pytest.param(FORMER_MEMBER, [], WRITTEN, id="a former member"),
+        pytest.param(FORMER_MEMBER, [AddressHolder(FORMER_MEMBER, "i-2", HERE, "test")], WRITTEN, id="one that shuts down"),
+        pytest.param(FORMER_MEMBER, [AddressHolder(FORMER_MEMBER, "i-9", HERE, "")], FOREIGN, id="its address is reused"),
+        pytest.param(FORMER_MEMBER, [AddressHolder(FORMER_MEMBER, "i-9", THERE, "test")], FOREIGN, id="the same range"),
+        pytest.param(STRANGER, [], FOREIGN, id="never a member"),
+    ],
+)
+@pytest.mark.parametrize("is_complete", [True, False], ids=["all regions answer", "another region is silent"])
+def test_the_last_names_are_the_clusters_if_they_lead_to_former_members(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, address: str, holders: list[AddressHolder], outcome: str, is_complete: bool
+) -> None:
+    leader = Leader(tmp_path, monkeypatch)
+    leader.unexplained = frozenset({address})
+    assert leader.update(set(), holders, is_complete) == outcome
+
+
+def test_the_origin_of_the_last_names_is_unknown_without_an_answer(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    leader = Leader(tmp_path, monkeypatch)
+    leader.unexplained = frozenset({FORMER_MEMBER})
+    leader.me.scope = leader.me.scope._replace(region="us-east-1")
+    assert leader.update({FORMER_MEMBER}, [], is_complete=False) == "no answer"
+    monkeypatch.setattr("zkboot.record.store.read_reports", lambda *_: deny())
+    assert "it is unknown whether they lead to former members" in leader.update(set(), [])
 
 
 def test_a_cluster_heals_its_own_records_while_a_region_is_down(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -62,6 +62,25 @@ def test_full_checks_go_on_until_the_leader_has_written_the_dns_records(
     assert run_task(DNS_TASK_NAME, monkeypatch, Action.HEALTHY, world=world, view=view).urgent_tasks_succeeded == is_settled
 
 
+@pytest.mark.parametrize("fails", [False, True])
+def test_the_old_reports_stay_while_the_dns_records_fail(monkeypatch: pytest.MonkeyPatch, fails: bool) -> None:
+    reports = ["of a former member"]
+
+    def update_dns_records(*_: object) -> None:
+        if fails:
+            raise UnknownFact("no answer")
+
+    monkeypatch.setattr(housekeeping_tasks, "update_dns_records", update_dns_records)
+    monkeypatch.setattr(housekeeping_tasks, "delete_old_reports", lambda *_: reports.clear())
+    tasks = {name: task for name, task in HOUSEKEEPING_TASKS.items() if name in (DNS_TASK_NAME, "delete old reports")}
+    monkeypatch.setattr(housekeeping_tasks, "HOUSEKEEPING_TASKS", tasks)
+    settings = Settings("orders", Aws("bucket"))
+    context: Any = SimpleNamespace(decision=Decision(1, Action.HEALTHY, ""), settings=settings, world=None, view=None)
+    node_state: Any = None
+    housekeeping_tasks.run_housekeeping(context, node_state)
+    assert bool(reports) == fails
+
+
 @pytest.mark.parametrize("first_error", [UnknownFact("no answer"), StaleState("another node was first")])
 def test_a_bug_in_one_task_is_raised_after_the_other_tasks(monkeypatch: pytest.MonkeyPatch, first_error: Exception) -> None:
     def failing(error: Exception) -> HousekeepingTask:
