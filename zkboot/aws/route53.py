@@ -73,8 +73,8 @@ class Route53MemberNames(DnsRecords):
             records = ", ".join(dict.fromkeys(f"{record_set.name} ({record_set.type})" for record_set in obstacles))
             raise ForeignDnsRecords(
                 f"zkboot leaves records alone that it has not written: {records} in the hosted zone {zone}",
-                "find out which clients use them, and delete them only when this cluster has those clients' data; "
-                f"see {SHARED_NAME_PAGE}",
+                "find out which clients use them. Only when this cluster has those clients' data, change them to simple records "
+                f"with a member's address, which the leader then takes over; see {SHARED_NAME_PAGE}",
             )
         return f"; {name} now leads to {', '.join(sorted(serving_addresses.values()))}" if has_changes else ""
 
