@@ -230,7 +230,7 @@ def test_the_dns_records_lead_to_an_instance_of_another_ensemble(story: AlarmSto
     member = story.launch(1, {"dns": dns}).leader()
     route53, ec2 = story.region.client("route53"), story.region.client("ec2", vault.VAULT_REGION)
     (other,) = ec2.run_instances(ImageId="ami-12c6146b", MinCount=1, MaxCount=1)["Instances"]
-    record = {"Name": dns["name"], "Type": "A", "TTL": 60, "ResourceRecords": [{"Value": other["PrivateIpAddress"]}]}
+    record = {"Name": dns["name"], "Type": "A", "TTL": 30, "ResourceRecords": [{"Value": other["PrivateIpAddress"]}]}
 
     def change_record(action: str) -> None:
         changes = [{"Action": action, "ResourceRecordSet": record}]
