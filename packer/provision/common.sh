@@ -31,8 +31,40 @@ run_own_scripts() {
     for script in *.sh; do
         [ -e "$script" ] || continue
         step "your script $script"
-        bash "./$script"
+        require_unix_text "$script"
+        run_as_first_line_says "$script"
     done
+}
+
+# require_unix_text SCRIPT: a shell takes a carriage return or a byte order mark for a part of a command, and may go on without it.
+require_unix_text() {
+    local text
+    # The text ends at the first NUL, because an installer may have an archive behind its commands.
+    LC_ALL=C IFS= read -r -d '' text <"$1" || true
+    case $text in
+    $'\xef\xbb\xbf'* | $'\xff\xfe'* | $'\xfe\xff'*)
+        refuse "your script $1 begins with a byte order mark: save it as UTF-8 without that mark (BOM)"
+        ;;
+    *$'\r\n'* | *$'\r')
+        refuse "your script $1 has Windows' line ends (CRLF, or CR): save it with LF, for example with dos2unix"
+        ;;
+    esac
+}
+
+# run_as_first_line_says SCRIPT: the kernel executes no file in a folder with noexec, so read the line `#!` as execve(2) does. All
+# that follows the interpreter is one argument. A script without an interpreter is for bash.
+run_as_first_line_says() {
+    local first_line interpreter argument
+    LC_ALL=C IFS= read -r first_line <"$1" || true
+    [[ $first_line == '#!'* ]] || first_line=
+    IFS=$' \t' read -r interpreter argument <<<"${first_line#'#!'}"
+    if [ -z "$interpreter" ]; then
+        bash "./$1"
+    elif [ -f "$interpreter" ]; then
+        "$interpreter" ${argument:+"$argument"} "./$1"
+    else
+        refuse "your script $1 names the interpreter $interpreter, which the builder does not have: correct the first line, or install it in an earlier script"
+    fi
 }
 
 # install_for_now PACKAGE...: install packages that `remove_again` removes, with all that came with them.

@@ -80,6 +80,67 @@ def test_the_operators_own_scripts_run_in_order_beside_their_files(tmp_path: Pat
     assert done.returncode == 3 and "FAILED: your script 20-second.sh" in done.stdout
 
 
+def run_own_script(image: Path, content: bytes, *launcher: str | Path) -> subprocess.CompletedProcess[str]:
+    """Run the build's step for one script of the operator. An upload need not keep a file's mode, so it is not executable."""
+    (image / "provision").symlink_to(PROVISION)
+    (image / "own").mkdir()
+    (image / "own/10-agent.sh").write_bytes(content)
+    return run_program(*launcher, "bash", PROVISION / "70-own-scripts.sh", env={**os.environ, "IMAGE": str(image)})
+
+
+@pytest.mark.parametrize(
+    "first_line",
+    ["#!/bin/bash -e", "#! /bin/sh -e", "#!\t/bin/bash \t -eu \t", "#!/usr/bin/env -S bash -e -o pipefail"],
+)
+def test_an_own_script_stops_at_a_failure_if_its_first_line_says_so(tmp_path: Path, first_line: str) -> None:
+    done = run_own_script(tmp_path, f"{first_line}\necho begun\n(exit 7)\necho gone on\n".encode())
+    assert done.returncode == 7 and "FAILED: your script 10-agent.sh" in done.stdout
+    assert "begun" in done.stdout and "gone on" not in done.stdout
+
+
+@pytest.mark.parametrize(
+    "content",
+    [
+        b"false\n[[ $BASH ]] && echo installed",
+        b"#!\nfalse\n[[ $BASH ]] && echo installed\n",
+        b"#!/usr/bin/env bash\nfalse\necho installed\n",
+        b"#!/usr/bin/env python3\nprint('installed')\n",
+        b"#!/bin/sh\necho installed\nexit\n\x1f\x8b\x08\x00\r\n",
+    ],
+    ids=["no first line", "no interpreter", "no option", "Python", "an installer with its archive"],
+)
+def test_an_own_script_gets_its_interpreter_and_no_option_of_the_build(tmp_path: Path, content: bytes) -> None:
+    done = run_own_script(tmp_path, content)
+    assert (done.returncode, done.stdout.splitlines()[-1]) == (0, "installed")
+
+
+@pytest.mark.parametrize(
+    ("content", "cause"),
+    [
+        (b"#!/opt/none/bash -e\necho begun\n", "names the interpreter /opt/none/bash, which the builder does not have"),
+        (b"#!/usr/bin/env no-such-shell\necho begun\n", "no-such-shell"),
+        (b"#!/bin/bash -e\r\necho begun\r\n", "has Windows' line ends"),
+        (b"#!/bin/bash\nset -e\r\necho begun\r\n", "has Windows' line ends"),
+        (b"# the agent\recho begun\r", "has Windows' line ends"),
+        ("#!/bin/bash -e\necho begun\n".encode("utf-8-sig"), "begins with a byte order mark"),
+        ("#!/bin/bash -e\necho begun\n".encode("utf-16"), "begins with a byte order mark"),
+    ],
+    ids=["no such interpreter", "not on the path", "CRLF", "CRLF after the first line", "CR", "UTF-8 with a mark", "UTF-16"],
+)
+def test_an_own_script_that_cannot_run_as_written_is_refused_with_the_cause(tmp_path: Path, content: bytes, cause: str) -> None:
+    done = run_own_script(tmp_path, content)
+    assert done.returncode != 0 and "FAILED: your script 10-agent.sh" in done.stdout
+    assert cause in done.stdout and "begun" not in done.stdout
+
+
+def test_an_own_script_runs_from_a_folder_with_noexec(tmp_path: Path) -> None:
+    if run_program("unshare", "--mount", "true").returncode:
+        pytest.skip("SKIPPED, NOT PROVED: this user may not mount")
+    mount = 'mount --bind -o noexec "$IMAGE/own" "$IMAGE/own" && chmod +x "$IMAGE"/own/* && exec "$@"'
+    script = b"#!/bin/bash -e\ntest ! -x $0\n(exit 7)\ntrue\n"
+    assert run_own_script(tmp_path, script, "unshare", "--mount", "sh", "-c", mount, "sh").returncode == 7
+
+
 def test_a_tarball_that_is_not_the_pinned_one_is_not_unpacked(tmp_path: Path) -> None:
     (tmp_path / "provision").symlink_to(PROVISION)
     (tmp_path / "ami").mkdir()
