@@ -27,6 +27,9 @@ def no_extra_environment(index: int) -> Mapping[str, str]:
     return {}
 
 
+IMAGE_ID, NEXT_IMAGE_ID = "ami-00000000", "ami-00000001"  # of a launch template's first version, and of its later ones
+
+
 class GroupPlan(NamedTuple):
     """The properties of a group.
 
@@ -75,7 +78,7 @@ class Group:
         """Give the group a new version of the launch template, with these `settings`. Machines launched from now on use it."""
         if settings is not None:
             self.plan = self.plan._replace(settings=settings)
-        data = {"ImageId": "ami-00000001", "InstanceType": "m7g.large"}
+        data = {"ImageId": NEXT_IMAGE_ID, "InstanceType": "m7g.large"}
         created = self.region.client("ec2").create_launch_template_version(
             LaunchTemplateName=self.plan.key, LaunchTemplateData=data
         )

@@ -23,6 +23,7 @@ from typing import Any
 from moto.autoscaling.models import FakeAutoScalingGroup, autoscaling_backends
 from moto.core.base_backend import BackendDict
 from moto.ec2.models import ec2_backends
+from moto.ec2.models.amis import Ami
 from moto.ec2.models.instances import Instance
 from moto.iam.models import iam_backends
 from moto.s3.models import s3_backends
@@ -35,7 +36,7 @@ from tests.lab.errors import ConditionTimeout, LabError
 from tests.lab.failure_artifacts import ArtifactCollector
 from tests.lab.faults import Fault
 from tests.lab.gateway import Gateway
-from tests.lab.group import BUCKET, TIMEOUT_SECONDS, ZKBOOT_COMMAND, Group, GroupPlan
+from tests.lab.group import BUCKET, IMAGE_ID, NEXT_IMAGE_ID, TIMEOUT_SECONDS, ZKBOOT_COMMAND, Group, GroupPlan
 from tests.lab.iam import ACCOUNT, ADMIN_KEY, ADMIN_SECRET, PARTITION
 from tests.lab.imds import Imds, MetadataService, MetadataTree
 from tests.lab.machines import CHECKOUT, Machine, MachineSpec
@@ -53,6 +54,7 @@ DNS_POLICY_TEMPLATE = CHECKOUT / "terraform/policies/names.json.tftpl"
 CREDENTIAL_LIFETIME_SECONDS = 6 * 3600
 EXCERPT_EVENT_LINES = 12
 os.environ["MOTO_EC2_LOAD_DEFAULT_AMIS"] = "false"  # otherwise each region loads 1,291 foreign images, which takes half a second
+IMAGE_OWNER = "210987654321"  # another account, so that a list of the own images has only those that a test has built
 
 
 class Region:
@@ -167,7 +169,10 @@ class Region:
         return group
 
     def _launch_template(self, plan: GroupPlan, role: str) -> dict[str, Any]:
-        return {"ImageId": "ami-00000000", "InstanceType": "m7g.large", "IamInstanceProfile": {"Name": role}}
+        ec2 = ec2_backends[ACCOUNT][plan.aws_region]
+        for image_id in {IMAGE_ID, NEXT_IMAGE_ID} - ec2.amis.keys():
+            ec2.amis[image_id] = Ami(ec2, image_id, name="lab", owner_id=IMAGE_OWNER, public=True)
+        return {"ImageId": IMAGE_ID, "InstanceType": "m7g.large", "IamInstanceProfile": {"Name": role}}
 
     def _role(self, plan: GroupPlan) -> str:
         """Create the role of the group's instances, with the same policy that Terraform attaches."""

@@ -134,6 +134,8 @@ def _collect_problems(facts: ClusterFacts) -> list[ZkbootError]:
         *cluster_health.describe_lasting_faults(facts),
         *cluster_warnings.describe_filling_disks(facts),
         *cluster_warnings.describe_slow_writes(facts),
+        *cluster_warnings.describe_unavailable_images(facts),
+        *cluster_warnings.describe_members_outside_groups(facts),
         *cluster_warnings.describe_notices(facts, degrading=False),
     ]
     other_processes = set(facts.suspended_processes) - set(cluster_health.find_blocking_suspensions(facts))

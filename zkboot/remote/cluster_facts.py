@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, nullcontext, suppress
 from typing import Any
 
+from zkboot.aws import instance_search
 from zkboot.aws.auto_scaling import format_template_id_and_version
 from zkboot.aws.cloudwatch_logs import LogGroup, StoredLogEvent
 from zkboot.aws.imds import OBSERVER_GROUP_SUFFIX
@@ -141,6 +142,8 @@ def gather_cluster_facts(settings: Settings) -> ClusterFacts:
             if not any(logs.read_events(launched_ms, None, instance.id)):
                 without_logs.append(instance.id)
         facts = facts._replace(instances_without_logs=tuple(without_logs))
+    facts = _add_unavailable_images(settings.aws, groups[cluster], facts)
+    facts = _add_members_outside_groups(settings.aws, groups[cluster], facts)
     images = {member.image for member in facts.members if member.image}
     # If the call fails, the images' ids are shown instead.
     versions = fetch_image_versions(settings.aws, images, BestEffortCalls(strict=False))
@@ -183,6 +186,66 @@ def _add_recovery_facts(settings: Settings, logs: LogGroup, facts: ClusterFacts)
             age = recovery_facts.read_newest_backup_age(settings, facts.record.cluster_id)
             facts = facts._replace(listed_backup_age=age, has_no_backup=age is None)
     return facts
+
+
+def _add_unavailable_images(aws: Aws, groups: Sequence[Any], facts: ClusterFacts) -> ClusterFacts:
+    """Add the groups' images that EC2 no longer offers. They cause only a warning, so a failed call is ignored.
+
+    EC2 leaves out an image that is deregistered, disabled, or no longer shared with this account. It also leaves out another
+    account's deprecated image, which still launches, unless the call asks for such images.
+    """
+    image_by_group = find_group_images(groups, facts.members)
+    if not image_by_group:
+        return facts
+    with suppress(UnknownFact), translate_aws_errors("ec2:DescribeImages", aws.region):
+        # With the parameter ImageIds, one unknown image can fail the whole call.
+        filters = [{"Name": "image-id", "Values": sorted(set(image_by_group.values()))}]
+        listed = get_shared_clients(aws).get_client("ec2").describe_images(Filters=filters, IncludeDeprecated=True)["Images"]
+        available = {image["ImageId"] for image in listed if image["State"] == "available"}
+        return facts._replace(
+            unavailable_images={group: image for group, image in image_by_group.items() if image not in available}
+        )
+    return facts
+
+
+def find_group_images(groups: Sequence[Any], members: Sequence[GroupInstance]) -> dict[str, str]:
+    """Return the image of each group that has a member from its present launch template.
+
+    The template itself is not read, because the permission to do so would show the user data of all templates in the account.
+    """
+    image_by_member = {member.id: member.image for member in members if member.image}
+    return {
+        group["AutoScalingGroupName"]: image_by_member[instance["InstanceId"]]
+        for group in groups
+        if (template := format_template_id_and_version(group))
+        for instance in group["Instances"]
+        if instance["InstanceId"] in image_by_member and format_template_id_and_version(instance) == template
+    }
+
+
+def _add_members_outside_groups(aws: Aws, groups: Sequence[Any], facts: ClusterFacts) -> ClusterFacts:
+    """Add the members that run outside the groups. They cause only a warning, so a failed call is ignored."""
+    if unlisted := find_claimants_outside_groups(groups, facts):
+        with suppress(UnknownFact):
+            instances = instance_search.list_living_instances(aws, "instance-id", unlisted)
+            running = (instance["InstanceId"] for instance in instances if instance["State"]["Name"] == "running")
+            return facts._replace(members_outside_groups=tuple(sorted(running)))
+    return facts
+
+
+def find_claimants_outside_groups(groups: Sequence[Any], facts: ClusterFacts) -> set[str]:
+    """Return the instances that have a server id in the record, and that the groups should list, but do not.
+
+    Members rightly run elsewhere while the record belongs to a former group, and while an adoption is undone. The module
+    suspends `Terminate` during an adoption.
+    """
+    is_adopting = any(process.name == "Terminate" for process in facts.suspended_processes)
+    group_names = {group["AutoScalingGroupName"] for group in groups}
+    if not facts.record or facts.record.scope.group not in group_names or is_adopting:
+        return set()
+    # The record was read after the groups, so they may lack an instance with a newer claim.
+    claimants = {claim.instance_id for claim in facts.record.members.values() if claim.claimed < facts.now}
+    return claimants - {member.id for member in list_group_instances(groups)}
 
 
 def _list_suspended_processes(groups: Sequence[Any]) -> Iterator[SuspendedProcess]:

@@ -19,6 +19,8 @@ FILLING_DISK_PAGE = "docs/alarms.md#disk-filling"
 SLOW_WRITE_MS = 1000  # of the metric `Pulse`
 SLOW_WRITES_PAGE = "docs/troubleshooting.md#writes-are-slow"
 SUSPENSION_PAGE = "docs/troubleshooting.md#auto-scaling-is-suspended"
+DELETED_IMAGE_PAGE = "docs/troubleshooting.md#the-image-is-deleted"
+NO_GROUP_PAGE = "docs/troubleshooting.md#a-member-is-in-no-group"
 EFFECT_BY_SUSPENDED_PROCESS = {
     "Launch": "no instance is launched",
     "Terminate": "no instance is terminated",
@@ -85,6 +87,22 @@ def describe_slow_writes(facts: ClusterFacts) -> list[str]:
     durations = {member.id: member.metrics.get("Pulse") for member in facts.members if member.metrics.get("Quorum")}
     slow = ", ".join(instance for instance, ms in durations.items() if isinstance(ms, int | float) and ms > SLOW_WRITE_MS)
     return [f"writes are slow: the last health probe took over a second on {slow}; see {SLOW_WRITES_PAGE}"] if slow else []
+
+
+def describe_unavailable_images(facts: ClusterFacts) -> list[str]:
+    return [
+        f"the image {image} of the group {group} is deleted, disabled or no longer shared, so no member can be replaced:"
+        f" terminate no instance, and apply another image; see {DELETED_IMAGE_PAGE}"
+        for group, image in facts.unavailable_images.items()
+    ]
+
+
+def describe_members_outside_groups(facts: ClusterFacts) -> list[str]:
+    return [
+        f"the member {instance} runs, but is in no Auto Scaling group of this cluster, so nothing patches or replaces it:"
+        f" do not terminate it yet, because the quorum may need it; see {NO_GROUP_PAGE}"
+        for instance in facts.members_outside_groups
+    ]
 
 
 def describe_notices(facts: ClusterFacts, degrading: bool) -> list[str]:

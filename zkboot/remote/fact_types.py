@@ -133,6 +133,8 @@ class ClusterFacts(NamedTuple):
     listed_backup_age: float | None = None  # from the bucket; read only if no member knows a backup
     has_no_backup: bool = False  # the bucket was read, and has no verified backup
     reports: Mapping[str, Report] = {}  # read only if no leader is known to serve
+    unavailable_images: Mapping[str, str] = {}  # by group, its image, if EC2 is known not to offer that image any more
+    members_outside_groups: tuple[str, ...] = ()  # instances of the record that are known to run, and that no group lists
 
     @property
     def leader_metrics(self) -> Mapping[str, Any]:
