@@ -43,6 +43,15 @@ def test_each_file_fits_into_a_managed_policy(path: Path) -> None:
     assert len(re.sub(r"\s", "", path.read_text())) <= LONGEST
 
 
+@pytest.mark.parametrize(
+    "subject",
+    ["account_attributes", "addresses", "availability_zones", "internet_gateways", "security_groups", "subnets", "vpcs"],
+)
+def test_an_apply_may_describe_what_aws_lists_for_creating_a_load_balancer(region: Region, subject: str) -> None:
+    """Elastic Load Balancing makes these calls in its caller's name, which the emulator does not do."""
+    assert not refused(getattr(signed_in(region, deploying.APPLY_POLICIES)("ec2"), f"describe_{subject}"))
+
+
 @pytest.mark.parametrize("policies", [deploying.BUILD_POLICIES, deploying.APPLY_POLICIES], ids=["build", "apply"])
 def test_in_ec2_only_the_own_tag_allows_a_change(region: Region, policies: tuple[Path, ...]) -> None:
     admin, ec2 = region.client("ec2"), signed_in(region, policies)("ec2")
