@@ -21,7 +21,7 @@ from zkboot.cli.command_support import (
     report_nothing_done_on_signal,
     run_loop_under_node_lock,
 )
-from zkboot.errors import EXIT_DONE, EXIT_FAILED, UsageError, ZkbootError
+from zkboot.errors import EXIT_DONE, EXIT_FAILED, SettingsError, UsageError, ZkbootError
 from zkboot.host.clock import SystemClock
 from zkboot.loop.lock import hold_node_lock
 from zkboot.model import Mode
@@ -144,9 +144,12 @@ def _check_adoption_readiness(options: Namespace) -> int:
         if not is_configured(name) and value != str(attrgetter(name)(loaded.settings))
     }
     try:
-        comparison, through = adoption_checks.check_running_server(
-            load_settings_with(path_settings), former, options.through or "", is_configured
-        )
+        derived = load_settings_with(path_settings)
+    except SettingsError as error:
+        # These values were checked as overrides, but they come from the server's file.
+        raise SettingsError(str(error).replace("--set: ", f"{former.config_path}: ")) from error
+    try:
+        comparison, through = adoption_checks.check_running_server(derived, former, options.through or "", is_configured)
     except adoption_checks.NeverAdoptable as refusal:
         report = {"obstacles": [str(refusal)], "changes": [], "settings": former_settings.format_as_toml(path_settings)}
         print(json.dumps(report) if options.json else f"Not ready: {refusal}. Leave the servers as they are.")

@@ -173,6 +173,12 @@ def test_an_old_version_is_named_before_any_restart(ensemble: PaperEnsemble) -> 
     assert "upgrade the ensemble to 3.8" in step and STACK_STEP in stack
 
 
+def test_a_folder_that_zkboot_cannot_use_is_blamed_on_the_servers_file(ensemble: PaperEnsemble) -> None:
+    first, _, _ = ensemble.start(Shape(properties="clientPort=2181\ndataLogDir=/data/log\t# 로그\n"))
+    output = first.check()
+    assert f"{first.file}: node.data_log_dir: " in output and "--set" not in output
+
+
 @pytest.fixture
 def ready(ensemble: PaperEnsemble) -> PaperServer:
     first, *_ = servers = ensemble.start(Shape())
