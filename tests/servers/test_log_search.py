@@ -131,6 +131,7 @@ def test_what_is_not_there_is_said(found: AwsNode) -> None:
     done = run(of_an_operator(found), "--cluster", CLUSTER, "--log-group", "/zkboot/none")
     assert done.returncode == 2 and "FilterLogEvents on the log group /zkboot/none: ResourceNotFoundException" in done.stderr
     assert "; check --cluster, --region, --log-group" in done.stderr and "Traceback" not in done.stderr
+    assert "If the log group was deleted, apply the module again" in done.stderr
 
 
 def test_who_may_not_read_hears_which_permission_it_is(found: AwsNode) -> None:

@@ -20,7 +20,10 @@ SIGN_IN_ADVICE = "sign in again, with aws sso login or aws login, or export new 
 NETWORK_ADVICE = f"check this machine's network, HTTPS_PROXY and the region's name, then {RETRY_ADVICE}"
 ADVICE_BY_ERROR_CODE = {
     "NoSuchBucket": "check --cluster, --region and AWS_PROFILE, and the bucket's name",
-    "ResourceNotFoundException": "check --cluster, --region, --log-group and AWS_PROFILE; `zkboot clusters` lists the clusters",
+    "ResourceNotFoundException": (
+        "check --cluster, --region, --log-group and AWS_PROFILE; `zkboot clusters` lists the clusters."
+        " If the log group was deleted, apply the module again, and use `zkboot status --live` meanwhile"
+    ),
     "RequestTimeTooSkewed": "set this machine's clock",
     "InvalidSignatureException": "check this machine's clock, and the secret key of your credentials",
     "SignatureDoesNotMatch": "check this machine's clock, and the secret key of your credentials",
