@@ -7,6 +7,11 @@ variable "clients" {
   nullable    = false
 
   validation {
+    condition     = var.clients == null || can(keys(var.clients))
+    error_message = "clients must be an object: write clients = { KEY = VALUE }. Its keys are security_groups, cidrs."
+  }
+
+  validation {
     condition     = length(setsubtract(try(keys(var.clients), []), ["security_groups", "cidrs"])) == 0
     error_message = "clients has no key ${join(", ", nonsensitive(sensitive(setsubtract(try(keys(var.clients), []), ["security_groups", "cidrs"]))))}. Its keys are security_groups, cidrs."
   }
@@ -16,6 +21,11 @@ variable "dns" {
   description = "A stable DNS name for clients, such as zk.orders.internal. It resolves to all members that serve. The numbered names, zk-1.orders.internal and so on, resolve to one member each. The leader writes these DNS records, so the instances must reach Route 53. Give the `zone_id` of your hosted zone, or set `create_zone`. The module then creates the private zone orders.internal, which hides all other names of that domain in the VPC. The VPC needs DNS support and DNS hostnames. Never give a test cluster production's name and zone, because it can take over the records. null creates no name."
   type        = any
   default     = null
+
+  validation {
+    condition     = var.dns == null || can(keys(var.dns))
+    error_message = "dns must be an object: write dns = { KEY = VALUE }. Its keys are name, zone_id, create_zone."
+  }
 
   validation {
     condition     = length(setsubtract(try(keys(var.dns), []), ["name", "zone_id", "create_zone"])) == 0
@@ -32,6 +42,11 @@ variable "http_proxy" {
   description = "An HTTP proxy through which the instances reach AWS. Give its `url` (http://host:port, without a password), and in `cidrs` the address ranges in which it runs. The instances then use only this proxy, and `egress_cidrs` has no effect. docs/company.md lists what the proxy must allow."
   type        = any
   default     = null
+
+  validation {
+    condition     = var.http_proxy == null || can(keys(var.http_proxy))
+    error_message = "http_proxy must be an object: write http_proxy = { KEY = VALUE }. Its keys are url, cidrs."
+  }
 
   validation {
     condition     = length(setsubtract(try(keys(var.http_proxy), []), ["url", "cidrs"])) == 0
@@ -55,6 +70,11 @@ variable "vpc_endpoints" {
   default     = null
 
   validation {
+    condition     = var.vpc_endpoints == null || can(keys(var.vpc_endpoints))
+    error_message = "vpc_endpoints must be an object: write vpc_endpoints = { KEY = VALUE }. Its keys are route_table_ids, route53, cidrs."
+  }
+
+  validation {
     condition     = length(setsubtract(try(keys(var.vpc_endpoints), []), ["route_table_ids", "route53", "cidrs"])) == 0
     error_message = "vpc_endpoints has no key ${join(", ", nonsensitive(sensitive(setsubtract(try(keys(var.vpc_endpoints), []), ["route_table_ids", "route53", "cidrs"]))))}. Its keys are route_table_ids, route53, cidrs."
   }
@@ -69,6 +89,11 @@ variable "observers" {
   description = "Additional members that serve clients without a vote, in a second Auto Scaling group. Use them for clients that are far from the voters, or for very many readers. `size` is their number, and each apply sets it again. Their `subnet_ids` can be in any zones of the same VPC. `subnet_ids` and `instance_type` default to those of the voters. With `spot`, all observers run on spot instances. An observer votes only if the quorum is lost for good and that observer has the newest data, and then only until new voters serve. null creates no observers."
   type        = any
   default     = null
+
+  validation {
+    condition     = var.observers == null || can(keys(var.observers))
+    error_message = "observers must be an object: write observers = { KEY = VALUE }. Its keys are size, subnet_ids, instance_type, spot."
+  }
 
   validation {
     condition     = length(setsubtract(try(keys(var.observers), []), ["size", "subnet_ids", "instance_type", "spot"])) == 0
@@ -88,6 +113,11 @@ variable "ami" {
   nullable    = false
 
   validation {
+    condition     = var.ami == null || can(keys(var.ami))
+    error_message = "ami must be an object: write ami = { KEY = VALUE }. Its keys are id, manifest, parameter, name, owners."
+  }
+
+  validation {
     condition     = length(setsubtract(try(keys(var.ami), []), ["id", "manifest", "parameter", "name", "owners"])) == 0
     error_message = "ami has no key ${join(", ", nonsensitive(sensitive(setsubtract(try(keys(var.ami), []), ["id", "manifest", "parameter", "name", "owners"]))))}. Its keys are id, manifest, parameter, name, owners."
   }
@@ -100,6 +130,11 @@ variable "root_volume" {
   nullable    = false
 
   validation {
+    condition     = var.root_volume == null || can(keys(var.root_volume))
+    error_message = "root_volume must be an object: write root_volume = { KEY = VALUE }. Its keys are size."
+  }
+
+  validation {
     condition     = length(setsubtract(try(keys(var.root_volume), []), ["size"])) == 0
     error_message = "root_volume has no key ${join(", ", nonsensitive(sensitive(setsubtract(try(keys(var.root_volume), []), ["size"]))))}. Its keys are size."
   }
@@ -109,6 +144,11 @@ variable "data_volume" {
   description = "A separate volume (gp3) for ZooKeeper's data. Its size is in GiB, and its throughput is in MiB/s. null creates no such volume. The volume is deleted with its instance, and the new instance syncs from the leader."
   type        = any
   default     = null
+
+  validation {
+    condition     = var.data_volume == null || can(keys(var.data_volume))
+    error_message = "data_volume must be an object: write data_volume = { KEY = VALUE }. Its keys are size, iops, throughput."
+  }
 
   validation {
     condition     = length(setsubtract(try(keys(var.data_volume), []), ["size", "iops", "throughput"])) == 0
@@ -127,6 +167,11 @@ variable "log_volume" {
   default     = null
 
   validation {
+    condition     = var.log_volume == null || can(keys(var.log_volume))
+    error_message = "log_volume must be an object: write log_volume = { KEY = VALUE }. Its keys are size, type, iops, throughput."
+  }
+
+  validation {
     condition     = length(setsubtract(try(keys(var.log_volume), []), ["size", "type", "iops", "throughput"])) == 0
     error_message = "log_volume has no key ${join(", ", nonsensitive(sensitive(setsubtract(try(keys(var.log_volume), []), ["size", "type", "iops", "throughput"]))))}. Its keys are size, type, iops, throughput."
   }
@@ -143,6 +188,11 @@ variable "instance_refresh" {
   default     = {}
 
   validation {
+    condition     = var.instance_refresh == null || can(keys(var.instance_refresh))
+    error_message = "instance_refresh must be an object: write instance_refresh = { KEY = VALUE }. Its keys are checkpoint_percentages, checkpoint_delay."
+  }
+
+  validation {
     condition     = length(setsubtract(try(keys(var.instance_refresh), []), ["checkpoint_percentages", "checkpoint_delay"])) == 0
     error_message = "instance_refresh has no key ${join(", ", nonsensitive(sensitive(setsubtract(try(keys(var.instance_refresh), []), ["checkpoint_percentages", "checkpoint_delay"]))))}. Its keys are checkpoint_percentages, checkpoint_delay."
   }
@@ -153,6 +203,11 @@ variable "bucket" {
   type        = any
   default     = {}
   nullable    = false
+
+  validation {
+    condition     = var.bucket == null || can(keys(var.bucket))
+    error_message = "bucket must be an object: write bucket = { KEY = VALUE }. Its keys are name, create, force_destroy, undo_days."
+  }
 
   validation {
     condition     = length(setsubtract(try(keys(var.bucket), []), ["name", "create", "force_destroy", "undo_days"])) == 0
@@ -167,6 +222,11 @@ variable "role" {
   nullable    = false
 
   validation {
+    condition     = var.role == null || can(keys(var.role))
+    error_message = "role must be an object: write role = { KEY = VALUE }. Its keys are name, permissions_boundary, path."
+  }
+
+  validation {
     condition     = length(setsubtract(try(keys(var.role), []), ["name", "permissions_boundary", "path"])) == 0
     error_message = "role has no key ${join(", ", nonsensitive(sensitive(setsubtract(try(keys(var.role), []), ["name", "permissions_boundary", "path"]))))}. Its keys are name, permissions_boundary, path."
   }
@@ -178,6 +238,11 @@ variable "alarms" {
   default     = {}
 
   validation {
+    condition     = var.alarms == null || can(keys(var.alarms))
+    error_message = "alarms must be an object: write alarms = { KEY = VALUE }. Its keys are emails, topic_arns, backup_age, disk_percent, image_days."
+  }
+
+  validation {
     condition     = length(setsubtract(try(keys(var.alarms), []), ["emails", "topic_arns", "backup_age", "disk_percent", "image_days"])) == 0
     error_message = "alarms has no key ${join(", ", nonsensitive(sensitive(setsubtract(try(keys(var.alarms), []), ["emails", "topic_arns", "backup_age", "disk_percent", "image_days"]))))}. Its keys are emails, topic_arns, backup_age, disk_percent, image_days."
   }
@@ -187,6 +252,11 @@ variable "prometheus" {
   description = "Lets Prometheus read the metrics of ZooKeeper and zkboot, at this `port` of each member and the path /metrics. `security_groups` and `cidrs` say who may connect, as in `clients`. If you set `security_group_ids`, open the port in your own groups. null closes the port."
   type        = any
   default     = null
+
+  validation {
+    condition     = var.prometheus == null || can(keys(var.prometheus))
+    error_message = "prometheus must be an object: write prometheus = { KEY = VALUE }. Its keys are port, security_groups, cidrs."
+  }
 
   validation {
     condition     = length(setsubtract(try(keys(var.prometheus), []), ["port", "security_groups", "cidrs"])) == 0

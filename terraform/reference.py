@@ -55,12 +55,16 @@ def keys_of(name: str, variable: Mapping[str, Any]) -> dict[str, bool]:
 
 
 def untyped(name: str, variable: Mapping[str, Any]) -> str:
-    """The variable that takes this object as it was written, and refuses unknown keys and a missing one."""
+    """The variable that takes this object as it was written, and refuses another type, unknown keys and a missing one."""
     known = keys_of(name, variable)
     unknown = f"setsubtract(try(keys(var.{name}), []), {json.dumps(list(known))})"
     # A key's name is no secret, also if the object is sensitive.
     named = f'${{join(", ", nonsensitive(sensitive({unknown})))}}'
-    refusals = {f"length({unknown}) == 0": f"{name} has no key {named}. Its keys are {', '.join(known)}."}
+    its_keys = f"Its keys are {', '.join(known)}."
+    refusals = {
+        f"var.{name} == null || can(keys(var.{name}))": f"{name} must be an object: write {name} = {{ KEY = VALUE }}. {its_keys}",
+        f"length({unknown}) == 0": f"{name} has no key {named}. {its_keys}",
+    }
     for key in (key for key, required in known.items() if required):
         refusals[f'var.{name} == null ? true : try(lookup(var.{name}, "{key}", null) != null, true)'] = (
             f"{name}.{key} is required."

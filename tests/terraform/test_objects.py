@@ -17,6 +17,7 @@ SECTIONS = {name.partition(".")[0] for name in json.loads((MODULE_DIR / "setting
 
 CASES: dict[str, dict[str, Any]] = {
     "misspelt": {name: {f"{name}_typo": 1} for name in TYPED},
+    "strings": dict.fromkeys(TYPED, "ami-0123456789abcdef0"),
     "missing": {name: dict.fromkeys(keys) for name, keys in REQUIRED_KEYS.items() if keys},
     "defaults": {},
     "nulls": dict.fromkeys(name for name in OPTIONAL if name != "advice"),  # an advice would fail the run
@@ -41,6 +42,14 @@ def said(outcome: PlanOutcome) -> str:
 def test_a_misspelt_key_of_any_object_is_refused_with_its_name(outcomes: dict[str, PlanOutcome]) -> None:
     text = said(outcomes["misspelt"])
     assert [name for name in TYPED if f"{name} has no key {name}_typo. Its keys are " not in text] == []
+
+
+@pytest.mark.slow
+def test_a_string_in_place_of_any_object_is_refused_with_the_objects_keys(outcomes: dict[str, PlanOutcome]) -> None:
+    text = said(outcomes["strings"])
+    assert [
+        name for name in TYPED if f"{name} must be an object: write {name} = {{ KEY = VALUE }}. Its keys are " not in text
+    ] == []
 
 
 @pytest.mark.slow
