@@ -105,3 +105,13 @@ run "unknown_property" {
     error_message = "only the misspelt key is unknown"
   }
 }
+
+run "heap_as_large_as_the_memory" {
+  command = plan
+
+  variables {
+    settings = { zookeeper = { heap = "8g" } }
+  }
+
+  expect_failures = [check.heap_fits_into_memory]
+}

@@ -23,6 +23,7 @@ mock_data "aws_ec2_instance_type" {
   defaults = {
     supported_architectures = ["x86_64"]
     ebs_optimized_support   = "default"
+    memory_size             = 8192
   }
 }
 
