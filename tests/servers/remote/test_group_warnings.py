@@ -57,7 +57,9 @@ def refuse(**_: Any) -> None:
 
 
 def read_warnings(subject: str) -> list[str]:
-    return [line for line in run_zkboot_cli("status").out.splitlines() if line.startswith("WARNING: ") and subject in line]
+    status = run_zkboot_cli("status")
+    assert status.out.startswith(f"cluster {CLUSTER}: "), status.err
+    return [line for line in status.out.splitlines() if line.startswith("WARNING: ") and subject in line]
 
 
 def read_verdicts() -> tuple[int, list[str], list[str]]:
@@ -98,9 +100,11 @@ def test_the_image_of_an_adopted_or_outdated_member_is_not_the_groups(zk: Group)
     zk.region.client("autoscaling").attach_instances(AutoScalingGroupName=CLUSTER, InstanceIds=[adopted])
     ec2.deregister_image(ImageId=NEXT_IMAGE_ID)
     assert read_warnings("image") == []
-    zk.new_launch_template_version()
     ec2.deregister_image(ImageId=IMAGE_ID)
-    assert read_warnings(IMAGE_ID) == []
+    assert read_warnings(IMAGE_ID) and read_warnings(NEXT_IMAGE_ID) == []
+    zk.new_launch_template_version()
+    with zk.region.signed_in("viewer"):
+        assert read_warnings("image") == [], "no member shows which image the new version has"
 
 
 def test_a_viewer_is_warned_of_a_member_outside_the_groups_until_it_is_attached(
