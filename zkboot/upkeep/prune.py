@@ -4,9 +4,12 @@ If the bucket keeps versions of its objects (or locks them), a deleted backup is
 bucket's own lifecycle rules do.
 """
 
+from collections import ChainMap
 from collections.abc import Callable, Collection, Mapping
+from typing import NamedTuple
 
 from zkboot.backup import catalogue, retention
+from zkboot.backup.backup_location import BackupLocation
 from zkboot.backup.manifest import (
     CURRENT_SUFFIX,
     DAMAGED_SUFFIX,
@@ -50,6 +53,32 @@ SUFFIXES_IN_DELETION_ORDER = (
 INCOMPLETE_GRACE_SECONDS = 86_400.0  # after this time, objects without a manifest count as left over
 
 
+class PruneFacts(NamedTuple):
+    """What a prune knows about one bucket, and about the cluster that prunes it."""
+
+    location: BackupLocation
+    listing: ObjectListing  # the objects of all backups
+    backups: list[BackupWithManifest]  # oldest first
+    own_cluster_id: str | None
+    generations: set[int]  # the generation that serves; during a recovery, the former and the next one
+    restore_sources: tuple[str, ...]  # the backups (prefix and name) that an intent or a restore in progress needs
+    is_stream_enabled: bool
+    stream_prefix: str
+    stream: ObjectListing | None  # this cluster's own stream; None if it is unknown
+    markers: Mapping[int, LineageMarker]
+    grace_seconds: float
+
+    @property
+    def as_of(self) -> float:
+        """The time of the store's clock at which the rules apply."""
+        return self.listing.listed_at - self.grace_seconds
+
+    @property
+    def kept_zxids(self) -> dict[int, int]:
+        """For each generation from which the present data descends, the last zxid that this data has of it."""
+        return lineage_markers.find_kept_zxids(max(self.generations, default=0), self.markers)
+
+
 def prune_and_merge(
     world: World,
     repository: BackupRepository,
@@ -81,13 +110,9 @@ def plan_prune(
     primary_listing: BackupListing | None = None,
     grace_seconds: float = 0.0,
 ) -> PrunePlan:
-    """Decide which backups are deleted. A backup that a restore needs is always kept, and so is every backup of another cluster.
+    """Read the bucket and the cluster record, and return what `decide_prune` makes of them. Nothing is deleted yet.
 
     When the copy bucket is pruned, `primary_listing` has the backups of the primary bucket: a copy is as current as its original.
-    Another region may write to the same copy bucket, and its cluster may have the same name.
-
-    The rules rely on the newest verified backup. If a restore may have discarded that backup, the present data depends on an
-    older backup and its stream. Then nothing expires until the next backup is verified.
 
     With `grace_seconds`, the rules apply as of that long ago. Later backups are kept, and do not count for any rule.
 
@@ -101,54 +126,108 @@ def plan_prune(
     backups = _require_readable_manifests(repository, backup_listing.load_manifests(repository, backup_catalogue))
     record, _ = records.read_record(world.store, settings.cluster) or (None, "")
     own_cluster_id = _find_own_cluster_id(record, settings)
-    prunable_ids = _prunable_cluster_ids(backups, own_cluster_id)
-    keep_reasons = {
-        entry.name: reason
-        for entry, manifest in backups
-        if (reason := reason_backup_is_foreign(manifest, settings.cluster, prunable_ids))
-    }
-    as_of = backup_catalogue.listed_at - grace_seconds
-    if grace_seconds:
-        keep_reasons |= {entry.name: "too new to count" for entry, _ in backups if entry.started_at > as_of}
-    own_backups = [(entry, manifest) for entry, manifest in backups if entry.name not in keep_reasons]
-    keep_reasons |= _apply_retention_rules(own_backups, settings, as_of)
-    needed = backups_needed_for_restore(record) if record else ()
-    for prefix in (repository.prefix, repository.location.url):  # a restore with --from names its source by the URL
-        keep_reasons |= {entry.name: "a restore needs it" for entry, _ in backups if prefix + entry.name in needed}
     stream = _list_own_stream(repository, own_cluster_id)
-    markers = _collect_lineage_markers(repository, stream, record, own_cluster_id)
-    generations = _find_present_generations(record, settings)
-    kept_zxids = lineage_markers.find_kept_zxids(max(generations, default=0), markers)
-    awaits_backup = _may_depend_on_older_backup(backups, own_cluster_id, generations, markers)
-    if awaits_backup:
-        keep_reasons = {entry.name: "no backup is verified since the last recovery" for entry, _ in backups} | keep_reasons
-    stream_days = settings.backup.stream_days
-    if repository.stream_enabled and (stream is None or stream.objects):
-        bases = [
-            entry
-            for entry, manifest in own_backups
-            if manifest.cluster_id == own_cluster_id and catalogue.has_all_acknowledged_writes(entry, manifest)
-        ]
-        window_days = min(stream_days, settings.backup.keep_days)
-        keep_reasons = retention.select_base_of_window(bases, window_days, as_of) | keep_reasons
-        discarded = {entry for entry, manifest in own_backups if manifest.last > kept_zxids.get(manifest.generation, -1)}
-        ancestors = [entry for entry in bases if entry not in discarded]
-        for name in retention.select_base_of_window(ancestors, window_days, as_of):
-            keep_reasons.setdefault(name, "the restored data descends from it")
-    names = [entry.name for entry in backup_catalogue.entries]
+    facts = PruneFacts(
+        location=repository.location,
+        listing=listing,
+        backups=backups,
+        own_cluster_id=own_cluster_id,
+        generations=_find_present_generations(record, settings),
+        restore_sources=backups_needed_for_restore(record) if record else (),
+        is_stream_enabled=repository.stream_enabled,
+        stream_prefix=repository.stream_prefix,
+        stream=stream,
+        markers=_collect_lineage_markers(repository, stream, record, own_cluster_id),
+        grace_seconds=grace_seconds,
+    )
+    return decide_prune(facts, settings)
+
+
+def decide_prune(facts: PruneFacts, settings: Settings) -> PrunePlan:
+    """Decide what is deleted. A backup stays for the first of these reasons that it has, and is deleted if it has none.
+
+    Another region may write to the same copy bucket, and its cluster may have the same name. Its backups are foreign.
+
+    The retention rules rely on the newest verified backup. If a recovery may have gone back to before that backup, the present
+    data depends on an older backup and its stream. Then nothing expires until the next backup is verified.
+    """
+    too_new = _select_too_new_backups(facts)
+    foreign = _select_foreign_backups(facts, settings.cluster)
+    not_counted = {*too_new, *foreign}
+    own_backups = [(entry, manifest) for entry, manifest in facts.backups if entry.name not in not_counted]
+    awaits_backup = _may_depend_on_older_backup(facts)
+    reasons_in_order = (
+        _select_sources_of_restore(facts),
+        too_new,
+        foreign,
+        _apply_retention_rules(own_backups, settings, facts.as_of),
+        {entry.name: "no backup is verified since the last recovery" for entry, _ in facts.backups if awaits_backup},
+        _select_base_of_window(facts, own_backups, settings),
+        _select_base_of_restored_data(facts, own_backups, settings),
+    )
+    keep_reasons = dict(ChainMap(*reasons_in_order))  # the first mapping that has a name wins
     retained = [(entry, manifest) for entry, manifest in own_backups if entry.name in keep_reasons]
-    expired_keys: tuple[str, ...] = ()
     # A restore in progress may also need the expired stream after its backup.
-    if stream is not None and not needed and not awaits_backup:
-        stream = stream._replace(listed_at=stream.listed_at - grace_seconds)
-        expired_keys = compaction.find_expired_segment_keys(
-            stream, repository.stream_prefix, stream_days, retained, own_cluster_id, kept_zxids
-        )
+    keeps_whole_stream = awaits_backup or bool(facts.restore_sources)
+    names = [entry.name for entry, _ in facts.backups]
     return PrunePlan(
         backups_to_delete=tuple(name for name in names if name not in keep_reasons),
         keep_reasons=keep_reasons,
-        incomplete_to_delete=_find_incomplete_backups(listing.objects, repository.prefix, set(names), backup_catalogue.listed_at),
-        segments_to_delete=expired_keys,
+        incomplete_to_delete=_find_incomplete_backups(facts.listing, facts.location.prefix, set(names)),
+        segments_to_delete=() if keeps_whole_stream else _find_expired_segments(facts, retained, settings),
+    )
+
+
+def _select_sources_of_restore(facts: PruneFacts) -> dict[str, str]:
+    prefixes = facts.location.prefix, facts.location.url  # a restore with --from names its source by the URL
+    return {
+        entry.name: "a restore needs it"
+        for entry, _ in facts.backups
+        if any(prefix + entry.name in facts.restore_sources for prefix in prefixes)
+    }
+
+
+def _select_too_new_backups(facts: PruneFacts) -> dict[str, str]:
+    if not facts.grace_seconds:
+        return {}
+    return {entry.name: "too new to count" for entry, _ in facts.backups if entry.started_at > facts.as_of}
+
+
+def _select_foreign_backups(facts: PruneFacts, cluster: str) -> dict[str, str]:
+    prunable_ids = _prunable_cluster_ids(facts.backups, facts.own_cluster_id)
+    return {
+        entry.name: reason
+        for entry, manifest in facts.backups
+        if (reason := reason_backup_is_foreign(manifest, cluster, prunable_ids))
+    }
+
+
+def _select_base_of_window(facts: PruneFacts, backups: list[BackupWithManifest], settings: Settings) -> dict[str, str]:
+    """Return the one of these backups with which a restore to the oldest promised moment begins, if there may be a stream."""
+    if not facts.is_stream_enabled or (facts.stream is not None and not facts.stream.objects):
+        return {}
+    bases = [
+        entry
+        for entry, manifest in backups
+        if manifest.cluster_id == facts.own_cluster_id and catalogue.has_all_acknowledged_writes(entry, manifest)
+    ]
+    window_days = min(settings.backup.stream_days, settings.backup.keep_days)
+    return retention.select_base_of_window(bases, window_days, facts.as_of)
+
+
+def _select_base_of_restored_data(facts: PruneFacts, backups: list[BackupWithManifest], settings: Settings) -> dict[str, str]:
+    """Return the window's base among the backups from which the present data descends. A restore may have left the others."""
+    kept_zxids = facts.kept_zxids
+    ancestors = [(entry, manifest) for entry, manifest in backups if manifest.last <= kept_zxids.get(manifest.generation, -1)]
+    return dict.fromkeys(_select_base_of_window(facts, ancestors, settings), "the restored data descends from it")
+
+
+def _find_expired_segments(facts: PruneFacts, retained: list[BackupWithManifest], settings: Settings) -> tuple[str, ...]:
+    if facts.stream is None:
+        return ()
+    stream = facts.stream._replace(listed_at=facts.stream.listed_at - facts.grace_seconds)
+    return compaction.find_expired_segment_keys(
+        stream, facts.stream_prefix, settings.backup.stream_days, retained, facts.own_cluster_id, facts.kept_zxids
     )
 
 
@@ -181,17 +260,15 @@ def _collect_lineage_markers(
     return markers
 
 
-def _may_depend_on_older_backup(
-    backups: list[BackupWithManifest], own_cluster_id: str | None, generations: set[int], markers: Mapping[int, LineageMarker]
-) -> bool:
+def _may_depend_on_older_backup(facts: PruneFacts) -> bool:
     """Whether one of the generations may descend from another backup than this cluster's newest verified backup."""
-    verified = (manifest for entry, manifest in reversed(backups) if entry.is_restorable)
-    newest = next((manifest for manifest in verified if manifest.cluster_id == own_cluster_id), None)
+    verified = (manifest for entry, manifest in reversed(facts.backups) if entry.is_restorable)
+    newest = next((manifest for manifest in verified if manifest.cluster_id == facts.own_cluster_id), None)
     if newest is None:  # the cluster may depend on an import, which a later import of the same ensemble would displace
-        return any(marker.adopted_backup for marker in markers.values())
+        return any(marker.adopted_backup for marker in facts.markers.values())
     return not all(
-        lineage_markers.is_proven_ancestor(newest.generation, newest.last, generation, markers)
-        for generation in generations
+        lineage_markers.is_proven_ancestor(newest.generation, newest.last, generation, facts.markers)
+        for generation in facts.generations
         if generation > newest.generation
     )
 
@@ -299,10 +376,10 @@ def delete_backup(repository: BackupRepository, name: str) -> None:
             repository.store.delete(repository.object_key(name, suffix))
 
 
-def _find_incomplete_backups(objects: Mapping[str, float], prefix: str, complete_names: set[str], now: float) -> tuple[str, ...]:
+def _find_incomplete_backups(listing: ObjectListing, prefix: str, complete_names: Collection[str]) -> tuple[str, ...]:
     """Return the names that have objects but no manifest, and no object younger than `INCOMPLETE_GRACE_SECONDS`."""
     last_written: dict[str, float] = {}
-    for key, modified in objects.items():
+    for key, modified in listing.objects.items():
         name = key.removeprefix(prefix)[:NAME_LENGTH]
         if is_backup_name(name) and key.removeprefix(prefix + name) in SUFFIXES_IN_DELETION_ORDER:
             last_written[name] = max(last_written.get(name, 0.0), modified)
@@ -310,6 +387,6 @@ def _find_incomplete_backups(objects: Mapping[str, float], prefix: str, complete
         sorted(
             name
             for name, modified in last_written.items()
-            if name not in complete_names and now - modified > INCOMPLETE_GRACE_SECONDS
+            if name not in complete_names and listing.listed_at - modified > INCOMPLETE_GRACE_SECONDS
         )
     )
