@@ -86,6 +86,18 @@ def test_the_source_of_a_restore_stays_the_base_until_the_next_backup_is_old_eno
     live(story)
 
 
+def test_the_stream_expires_although_older_backups_stay() -> None:
+    def story(life: Life, random: Random) -> None:
+        events.manual_backup(life, random)
+        written = life.cluster.state
+        prune_after(life, 10)
+        assert count_backups(life) == [2, 2]
+        for bucket in life.cluster.buckets:
+            assert written not in life.oracle.find_holdings(bucket, life.cluster.id).streamed, bucket.name
+
+    live(story)
+
+
 @pytest.mark.parametrize("has_markers", [True, False])
 def test_a_recovery_that_continues_the_newest_backup_holds_up_no_prune(has_markers: bool) -> None:
     def story(life: Life, random: Random) -> None:
@@ -112,9 +124,10 @@ def test_history_names_a_since_that_needs_no_archived_backup(monkeypatch: pytest
         read = life.cluster.primary.read
 
         def read_unless_archived(key: str) -> Iterator[bytes]:
+            """Like the reader of S3, this generator fails only when its first bytes are taken."""
             if any(name in key for name in names[:archived_count]):
                 raise UnknownFact(f"{key} is archived", "thaw it")
-            return read(key)
+            yield from read(key)
 
         monkeypatch.setattr(life.cluster.primary, "read", read_unless_archived)
         error = life.type("history / --below --since 90d").error

@@ -13,7 +13,7 @@ from tests.tools.lives import events, judge, questions
 from tests.tools.lives.life import Life, Shape
 from tests.tools.lives.play import Action, Plot, Step, draw_plot, play, shrink
 from zkboot.backup import retention
-from zkboot.stream import clock_jumps, replay, search
+from zkboot.stream import clock_jumps, compaction, replay, search
 
 SAMPLE = range(80)
 
@@ -25,7 +25,7 @@ def test_a_sample_keeps_every_rule() -> None:
         assert not outcome.violation, f"`make lives SEED={seed}` tells the story"
         counts += outcome.counts
     assert counts["exact answers"] > 2 * (counts["refusals"] + counts["answers with a gap"])
-    assert {"longer histories", "deletions in gaps", "backups read by name"} <= counts.keys()
+    assert {"longer histories", "deletions in gaps", "backups read by name", "expired streams"} <= counts.keys()
     assert {"prunes", "moves", "lossless restores", "failed drills", "ambiguous times", "later numbers"} <= counts.keys()
 
 
@@ -87,6 +87,7 @@ def test_a_search_without_an_end_is_noticed(monkeypatch: pytest.MonkeyPatch, sea
         ("silent gap", search, "_describe_end_of_generation", "", [events.all_terminated]),
         ("wrong lineage", search, "_describe_replacement", "", [events.move, events.idle_hours, events.move]),
         ("pruned too much", retention, "select_base_of_window", {}, [events.change_retention, *[events.busy_day] * 8]),
+        ("kept too much", compaction, "find_expired_segment_keys", (), [events.busy_day, *[events.idle_days] * 3]),
     ],
 )
 def test_a_missing_guard_is_noticed(

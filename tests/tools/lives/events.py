@@ -354,4 +354,5 @@ def change_retention(life: Life, random: Random) -> None:
         "keep_count": random.choice((1, 7)),
     }
     life.cluster.settings = settings._replace(backup=settings.backup._replace(**rules))
+    life.retention_changed_at = life.clock.time
     life.tell(f"the retention is now {rules}")

@@ -9,10 +9,10 @@ from contextlib import contextmanager, redirect_stderr, redirect_stdout
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
-from tests.lab.stream import BACKUPS_PREFIX
+from tests.lab.stream import BACKUPS_PREFIX, STREAMS_PREFIX
 from tests.tools.lives.cluster import Cluster
 from tests.tools.lives.limits import limit_steps
-from tests.tools.lives.oracle import Oracle, require
+from tests.tools.lives.oracle import Backup, Oracle, require
 from tests.tools.lives.stores import BIRTH, DAY, Bucket, Clock
 from tests.tools.lives.tree import State
 from zkboot.cli.parser import parse_command_line
@@ -20,6 +20,7 @@ from zkboot.errors import DamagedData, ZkbootError
 from zkboot.text import format_time
 
 LIFETIME_SECONDS = 60 * DAY
+PRUNE_DELAY_SECONDS = 2 * DAY  # the timer prunes once a day, and may spare what has expired within the last day
 DAMAGED_BACKUP_PATTERN = re.compile(r"(\d{8}T\d{6}Z)\.tar\.gz")
 
 
@@ -67,6 +68,7 @@ class Life:
                 cluster.settings = cluster.settings._replace(backup=cluster.settings.backup._replace(interval=0))
         self.moves: list[float] = []
         self.wrong_clocks: list[WrongClock] = []
+        self.retention_changed_at = 0.0
         self.imported = State()
         self.story: list[str] = []
         self.counts = Counter[str]()
@@ -146,11 +148,14 @@ class Life:
             self.prune_with("backup --scheduled", cluster)
 
     def prune_with(self, command: str, cluster: Cluster) -> None:
-        """Run the command, and require that its prunes and merges keep all that the retention promises."""
+        """Run the command, and require that its prunes and merges keep all that the retention promises, and little more."""
         before = [self.oracle.find_holdings(bucket, cluster.id) for bucket in cluster.buckets]
-        self.type(command, cluster)
+        has_failed = self.type(command, cluster).error is not None
         rules = cluster.settings.backup
         now = self.clock.time
+        if not has_failed and now - self.retention_changed_at > PRUNE_DELAY_SECONDS:
+            for bucket in [cluster.primary] if command == "prune" else cluster.buckets:
+                self._require_expired_data_gone(cluster, bucket)
         for bucket, held in zip(cluster.buckets, before, strict=True):
             # A prune may rely on an object whose damage nobody has found yet.
             left = self.oracle.find_holdings(bucket, cluster.id, trusting=True)
@@ -172,3 +177,34 @@ class Life:
                 time = max(began, window_start)
                 if min(ended, now) > time and promised.can_restore(state, time):
                     require(left.can_restore(state, time), "pruned too much", f"{bucket.name} cannot restore {state} any more")
+
+    def _require_expired_data_gone(self, cluster: Cluster, bucket: Bucket) -> None:
+        """Require that no segment and no backup is left that an expired backup of the present data has superseded."""
+        rules = cluster.settings.backup
+        due = self.clock.time - PRUNE_DELAY_SECONDS
+        ancestry = set(cluster.state.ancestry())
+        backups = self.oracle.find_holdings(bucket, cluster.id).backups
+        verified = [backup for backup in backups if f"{BACKUPS_PREFIX}{backup.name}.verified.json" in bucket.objects]
+        old = [backup for backup in verified if backup.made_at < due]
+        # A prune waits while the present data does not descend from the newest verified backup.
+        may_have_waited = any(backup.state not in ancestry for backup in old[-1:] + verified[len(old) :])
+        if not bucket.is_reachable or bucket.originals or may_have_waited:
+            return
+
+        def find_base(days: float) -> Backup | None:
+            expired = (backup for backup in reversed(old) if backup.made_at < due - days * DAY)
+            return next((backup for backup in expired if backup.state in ancestry), None)
+
+        if base := find_base(rules.stream_days):
+            self.counts["expired streams"] += 1
+            in_base = set(base.state.ancestry())
+            for key, written_at in bucket.written.items():
+                is_segment = key.startswith(STREAMS_PREFIX + cluster.id) and key.endswith(".gz")
+                if is_segment and written_at < due - rules.stream_days * DAY:
+                    states = self.oracle.read_segment(bucket.objects[key])
+                    is_superseded = states and in_base.issuperset(states)
+                    require(not is_superseded, "kept too much", f"{bucket.name} still has {key}, all of which is in {base.name}")
+        if base := find_base(rules.keep_days):
+            for backup in old[: -rules.keep_count]:
+                was_drilled = f"{BACKUPS_PREFIX}{backup.name}.drilled.json" in bucket.objects
+                require(was_drilled or backup.made_at >= base.made_at, "kept too much", f"{bucket.name} still has {backup.name}")
