@@ -28,7 +28,7 @@ def history(options: Namespace) -> int:
 
     The command reads the backups and the stream in the bucket, and needs no server. For each change, it shows the time, the
     transaction (zxid), the size of the data and the client's session. It ends with the commands that show the previous
-    version and bring it back. You can give any other zxid to these commands too.
+    version and bring it back, if the bucket has that version. You can give any other zxid to these commands too.
 
     The command names each gap in the stream (with --json, on standard error). If it finds no change, the exit code is 1, or 3 if
     a gap may hide a change.

@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from zkboot.backup.repository import IMPORT_MODE
 from zkboot.cli.command_hints import NO_REWRITING, HintRewriter
-from zkboot.restore.history_reader import ZnodeEvent, ZnodeHistory
+from zkboot.restore.history_reader import ZnodeEvent, ZnodeHistory, ZnodeVersion
 from zkboot.restore.stream_coverage import StreamGap
 from zkboot.restore.tree_usage import UsageReport
 from zkboot.stream.point_in_time import RestoreChain, describe_gap
@@ -27,6 +27,7 @@ DELETION_CAUSES = {
     "recovery": "by zkboot: a recovery ended all sessions",
 }
 EPHEMERAL_CAUSES = ("session ended", "recovery")
+UNCLEAR_HISTORY_PAGE = "docs/backup-and-recovery.md#if-the-history-is-not-clear"
 
 
 class PastZnode(NamedTuple):
@@ -89,32 +90,28 @@ def _suggest_last_seen(history: ZnodeHistory, hints: HintRewriter) -> Iterator[s
     if not history.deleted_in_gaps:
         return
     path = history.deleted_in_gaps[0]
-    zxid = history.last_seen_zxid + 1
+    when = "last seen before it was deleted in a gap"
     first = history.chain.manifest
     # This cluster may have used the zxids of an import too.
-    is_only_in_import = first.last == history.last_seen_zxid and first.cluster_id != history.chain.stream.metadata.cluster_id
-    show = f"zkboot show {quote_for_shell(path)} " + (f"--at {first.name}" if is_only_in_import else f"--before 0x{zxid:x}")
-    yield f"As it was last seen before it was deleted in a gap: {hints.rewrite_text(show)}"
-    if not is_only_in_import:
-        yield from _suggest_restore(path, zxid, hints)
+    if first.last == history.last_seen_zxid and first.cluster_id != history.chain.stream.metadata.cluster_id:
+        yield f"As it was {when}: {hints.rewrite_text(f'zkboot show {quote_for_shell(path)} --at {first.name}')}"
+    else:
+        yield from _suggest_version(history, ZnodeVersion(path, history.last_seen_zxid + 1), when, hints)
 
 
 def _suggest_restore_points(history: ZnodeHistory, hints: HintRewriter) -> Iterator[str]:
     """Yield the commands that show and restore the znode before its last change and its last deletion, and the doubts."""
-
-    def suggest(change: str, event: ZnodeEvent, zxid: int) -> Iterator[str]:
-        show = f"zkboot show {quote_for_shell(event.path)} --before 0x{zxid:x}"
-        yield f"As it was before {change}: {hints.rewrite_text(show)}"
-        if event.cause not in EPHEMERAL_CAUSES:  # no restore brings an ephemeral znode back
-            yield from _suggest_restore(event.path, zxid, hints)
-
     last_event = history.events[-1]
     is_last_deletion = history.last_deletion is not None and history.last_deletion[0] == last_event
-    if last_event.action != "created" and not is_last_deletion:
-        yield from suggest("the last change", last_event, last_event.zxid)
+    version = ZnodeVersion(last_event.path, last_event.zxid)
+    if not is_last_deletion and _has_existed(history, version):
+        yield from _suggest_version(history, version, "before the last change", hints, last_event.cause)
     if history.last_deletion is None:
         return
     deletion, found = history.last_deletion
+    version = ZnodeVersion(deletion.path, found.first_zxid)
+    if not _has_existed(history, version):
+        return
     doubts = []
     if found.earlier_deletion_count:
         doubts.append(f"follows {_count(found.earlier_deletion_count, 'other recent deletion')} below the znode")
@@ -127,7 +124,28 @@ def _suggest_restore_points(history: ZnodeHistory, hints: HintRewriter) -> Itera
     if found.descendant_count:
         change = f"{_count(found.session_count, 'session')} deleted {'' if deletion.cause else 'it and '}"
         change += f"{_count(found.descendant_count, 'znode')} below it"
-    yield from suggest(change, deletion, found.first_zxid)
+    yield from _suggest_version(history, version, f"before {change}", hints, deletion.cause)
+
+
+def _has_existed(history: ZnodeHistory, version: ZnodeVersion) -> bool:
+    """Whether the znode was there before the transaction. One transaction can create a znode, and then change or delete it."""
+    actions = (event.action for event in history.events if (event.path, event.zxid) == version)
+    return next(actions, None) != "created"
+
+
+def _suggest_version(
+    history: ZnodeHistory, version: ZnodeVersion, when: str, hints: HintRewriter, deletion_cause: str | None = None
+) -> Iterator[str]:
+    """Yield the commands that show and restore a version, as far as they can. `when` ends the words "as it was"."""
+    if version in history.unreachable_versions:
+        path = _shorten_name(version.path)
+        yield f"No backup leads to {path} as it was {when}. For an older version, see {UNCLEAR_HISTORY_PAGE}"
+        return
+    show = f"zkboot show {quote_for_shell(version.path)} --before 0x{version.before_zxid:x}"
+    yield f"As it was {when}: {hints.rewrite_text(show)}"
+    is_ephemeral = version in history.ephemeral_versions or deletion_cause in EPHEMERAL_CAUSES
+    if not is_ephemeral:  # no restore brings an ephemeral znode back
+        yield from _suggest_restore(version.path, version.before_zxid, hints)
 
 
 def _suggest_restore(path: str, zxid: int, hints: HintRewriter) -> Iterator[str]:

@@ -1,7 +1,7 @@
 """Reads a znode's history: when it was created, changed and deleted, by which session, and in which transaction."""
 
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from zkboot.backup.manifest import Manifest
@@ -10,9 +10,12 @@ from zkboot.errors import UnknownFact
 from zkboot.restore import past_znodes, stream_coverage
 from zkboot.restore.recursive_delete import RecursiveDelete, find_recursive_delete
 from zkboot.restore.stream_coverage import StreamGap
+from zkboot.stream import search
 from zkboot.stream.point_in_time import LATEST, RestoreChain, RestorePoint
 from zkboot.zookeeper.file_formats.data_files import CLOSE_SESSION
 from zkboot.zookeeper.file_formats.transactions import (
+    CREATE,
+    CREATE2,
     DELETE_CONTAINER,
     MULTI,
     SET_DATA_TYPES,
@@ -41,6 +44,13 @@ class ZnodeEvent(NamedTuple):
     cause: str | None = None  # why a znode was deleted without a request: expired, session ended, recovery
 
 
+class ZnodeVersion(NamedTuple):
+    """A znode as it was right before a transaction."""
+
+    path: str
+    before_zxid: int
+
+
 class ZnodeHistory(NamedTuple):
     """The known events of a znode. `chain` has the backup and the spans of the stream from which they were read.
 
@@ -61,11 +71,22 @@ class ZnodeHistory(NamedTuple):
     last_deletion: tuple[ZnodeEvent, RecursiveDelete] | None = None
     last_seen_zxid: int = 0  # the last transaction after which the first of `deleted_in_gaps` is known to have existed
     unrelated_backup_names: tuple[str, ...] = ()  # the backups that are not part of this history
+    unreachable_versions: frozenset[ZnodeVersion] = frozenset()  # those of `former_versions` that `--before` does not give
+    ephemeral_versions: frozenset[ZnodeVersion] = frozenset()  # those of `former_versions` that belonged to a session
 
     @property
     def is_complete(self) -> bool:
         """Whether every transaction from the backup to the end of the bucket was read."""
         return not self.gaps and not self.chain.gap_reason
+
+    @property
+    def former_versions(self) -> list[ZnodeVersion]:
+        """The versions that an operator may want back: before the last event, the last deletion, and a deletion in a gap."""
+        versions = [ZnodeVersion(event.path, event.zxid) for event in self.events[-1:] if event.action != "created"]
+        if self.last_deletion:
+            deletion, found = self.last_deletion
+            versions.append(ZnodeVersion(deletion.path, found.first_zxid))
+        return versions + [ZnodeVersion(path, self.last_seen_zxid + 1) for path in self.deleted_in_gaps[:1]]
 
 
 def read_znode_history(
@@ -85,6 +106,7 @@ def _read_history(
     chain = covered.chain
     tree = _read_backup_or_advise(repository, cluster_id, chain.manifest, path, depth)
     events = sorted(event for name, znode in tree.znodes.items() for event in _infer_events_from_stat(name, znode))
+    ephemeral_creations = _list_ephemeral_creations(tree.znodes)
     for record in (
         record
         for block in chain.stream.read_blocks(chain.spans)
@@ -92,9 +114,11 @@ def _read_history(
     ):
         header = decode_header(record)
         for change in _without_counting_children(header, tree.apply_transaction(record, "the stream")):
+            if change.kind in (CREATE, CREATE2) and change.owner:
+                ephemeral_creations.add((change.path, header.zxid))
             size = len(change.data) if change.is_create or change.kind in SET_DATA_TYPES else None
-            # Earlier events tell what existed before a gap.
-            if covered.gaps or since.is_reached_at(header.zxid, header.time_ms / 1000):
+            # Earlier events tell what existed before a gap, and which znodes were ephemeral.
+            if covered.gaps or change.is_create or since.is_reached_at(header.zxid, header.time_ms / 1000):
                 events.append(
                     ZnodeEvent(
                         header.zxid,
@@ -110,6 +134,7 @@ def _read_history(
     previous_zxid = chain.manifest.last
     for backup in covered.backups_of_gaps:
         znodes = _read_backup_or_advise(repository, cluster_id, backup, path, depth).znodes
+        ephemeral_creations |= _list_ephemeral_creations(znodes)
         gap_start = min(gap.after_zxid for gap in covered.gaps if gap.last_zxid > previous_zxid)
         for name, changed_zxid in _find_znodes_expected_in_backup(events, backup).items():
             if name not in znodes and last_seen_zxids.get(name, -1) < changed_zxid:
@@ -122,11 +147,10 @@ def _read_history(
             event for event in inferred_events if any(gap.after_zxid < event.zxid <= gap.last_zxid for gap in covered.gaps)
         )
         events.sort(key=lambda event: event.zxid)  # stable, so the changes of one transaction keep their order
-    events = [event for event in events if since.is_reached_at(event.zxid, event.timestamp)]
     deleted = tuple(sorted(last_seen_zxids))
     history = ZnodeHistory(
         path,
-        tuple(events),
+        tuple(event for event in events if since.is_reached_at(event.zxid, event.timestamp)),
         chain,
         since,
         gaps=covered.gaps,
@@ -135,7 +159,39 @@ def _read_history(
         last_seen_zxid=last_seen_zxids[deleted[0]] if deleted else 0,
         unrelated_backup_names=covered.unrelated_backup_names,
     )
-    return _with_last_deletion(history)
+    history = _with_last_deletion(history)
+    versions = set(history.former_versions)
+    return history._replace(
+        unreachable_versions=frozenset(
+            version for version in versions if not _can_reach(repository, cluster_id, history, version.before_zxid)
+        ),
+        ephemeral_versions=frozenset(version for version in versions if _find_creation(events, version) in ephemeral_creations),
+    )
+
+
+def _list_ephemeral_creations(znodes: Mapping[str, Znode]) -> set[tuple[str, int]]:
+    return {(path, znode.stat.czxid) for path, znode in znodes.items() if znode.kind == "ephemeral"}
+
+
+def _find_creation(events: Iterable[ZnodeEvent], version: ZnodeVersion) -> tuple[str, int]:
+    """Return the path and the zxid of the znode's creation, or 0 if that is unknown. A path can be created many times."""
+    czxids = (event.zxid for event in events if event.path == version.path and event.action == "created")
+    return version.path, max((czxid for czxid in czxids if czxid < version.before_zxid), default=0)
+
+
+def _can_reach(repository: BackupRepository, cluster_id: str, history: ZnodeHistory, before_zxid: int) -> bool:
+    """Whether `show` and `restore --path` get this history's data as it was right before that transaction.
+
+    If a gap is in the way, these commands take older data instead. A zxid may also occur in data that an import has replaced.
+    """
+    try:
+        chain = search.find_restore_chain(repository, RestorePoint(hex(before_zxid), zxid=before_zxid), cluster_id)
+    except search.NoBackupBeforeRestorePoint:
+        return False
+    # Only the stream shows which transaction the first one of an epoch follows.
+    is_streamed = any(span.after_zxid < before_zxid <= span.last_zxid for span in history.chain.spans)
+    is_exact = chain.last_zxid == before_zxid - 1 or (is_streamed and not chain.gap_reason)
+    return is_exact and chain.entry.name not in history.unrelated_backup_names
 
 
 def _read_backup_or_advise(

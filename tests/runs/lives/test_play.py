@@ -25,13 +25,25 @@ def test_a_sample_keeps_every_rule() -> None:
         assert not outcome.violation, f"`make lives SEED={seed}` tells the story"
         counts += outcome.counts
     assert counts["exact answers"] > 2 * (counts["refusals"] + counts["answers with a gap"])
-    assert {"longer histories", "deletions in gaps", "backups read by name", "expired streams"} <= counts.keys()
+    assert {
+        "longer histories",
+        "deletions in gaps",
+        "backups read by name",
+        "expired streams",
+        "advised versions",
+    } <= counts.keys()
     assert {"prunes", "moves", "lossless restores", "failed drills", "ambiguous times", "later numbers"} <= counts.keys()
 
 
 @pytest.mark.parametrize("seed", (100, 291, 684, 2544, 5252, 5746, 5761, 6097, 7648, 7767, 9548))
 def test_a_life_that_has_found_a_fault_keeps_every_rule(seed: int) -> None:
     outcome = play(draw_plot(seed, unscheduled_share=0))
+    assert not outcome.violation, "\n".join(outcome.story)
+
+
+@pytest.mark.parametrize("seed", (4785, 6983))
+def test_a_life_with_a_znode_between_two_gaps_keeps_every_rule(seed: int) -> None:
+    outcome = play(draw_plot(seed))
     assert not outcome.violation, "\n".join(outcome.story)
 
 

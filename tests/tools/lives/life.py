@@ -3,6 +3,7 @@
 import io
 import json
 import re
+import shlex
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, redirect_stderr, redirect_stdout
@@ -130,7 +131,7 @@ class Life:
 
     def _run_command(self, command: str, cluster: Cluster) -> Answer:
         with self.running_zkboot(cluster, f"zkboot {command}") as answer:
-            options = parse_command_line(command.split())
+            options = parse_command_line(shlex.split(command))
             options.definition(options)
         return answer
 

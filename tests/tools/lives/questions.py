@@ -21,6 +21,9 @@ from zkboot.zookeeper.file_formats import txnlog
 from zkboot.zookeeper.file_formats.znode_tree import Subtree
 
 NUMBER_PATTERN = re.compile(r"\d{10}$")
+ADVISED_SHOW_PATTERN = re.compile(
+    r"As it was .*: zkboot (?P<command>show (?P<path>\S+) (?:--before (?P<zxid>\w+)|--at (?P<backup>\w+)).*)"
+)
 EVENT_NAMES = {
     **dict.fromkeys(CREATES, "created"),
     **dict.fromkeys(DELETES, "deleted"),
@@ -96,16 +99,25 @@ def _list_findings(answer: Answer) -> set[tuple[str, str, str]]:
     return changes | {(path, "deleted", "") for path in deleted}
 
 
-def _obey_advice_on_deleted_znode(life: Life, question: Question, answer: Answer) -> None:
-    if advice := re.search("deleted in a gap: zkboot (show .*)", answer.text):
-        life.counts["deletions in gaps"] += 1
-        shown = life.ask(advice[1])
-        if not shown.error and not shown.objects[0]["kind"]:
-            last_seen = (state for state in question.holdings.streamed if state.zxid == answer.result.last_seen_zxid)
-            is_between_gaps = any(
-                answer.result.deleted_in_gaps[0] in state.tree and not question.holdings.can_restore(state) for state in last_seen
-            )
-            require(is_between_gaps and shown.objects[0]["gap"], "useless advice", "the znode is not there")
+def _obey_advice_of_history(life: Life, question: Question, answer: Answer, end: State) -> None:
+    """Require that each advised `show` has the version that its line names, and that an advised restore can write it."""
+    for line in ADVISED_SHOW_PATTERN.finditer(answer.text):
+        life.counts["deletions in gaps" if "in a gap" in line[0] else "advised versions"] += 1
+        shown = life.type(line["command"])
+        if shown.error:
+            require(question.bucket.damage_read or not question.bucket.is_reachable, "useless advice", f"{line[0]} fails")
+            continue
+        if line["zxid"]:
+            named = next(state for state in end.ancestry() if state.zxid < int(line["zxid"], 16))
+        else:
+            named = life.oracle.backups[line["backup"]].state
+        path = line["path"].strip("'")
+        znode = named.tree.get(path)
+        require(znode and shown.objects[0]["kind"], "useless advice", f"{path} is not there")
+        require(shown.objects[0]["zxid"] == hex(named.zxid), "useless advice", f"it does not lead to {named}")
+        _judge_shown_znode(shown.objects[0], named, path)
+        if znode and f"restore --path {line['path']} --before {line['zxid']}" in answer.text:
+            require(znode.kind != "ephemeral", "useless advice", f"no restore brings the ephemeral {path} back")
 
 
 def history_since(life: Life, question: Question, since: Question, top: str) -> Answer:
@@ -129,7 +141,7 @@ def history_since(life: Life, question: Question, since: Question, top: str) -> 
             is_readable = state in in_lineage and state in holdings.streamed and holdings.can_restore(state.parent)
             require(not is_readable, "needless gap", f"history omits {min(omitted)}")
     require(not unexplained, "wrong history", f"{sorted(unexplained)[:1]} is not in the past of {end}")
-    _obey_advice_on_deleted_znode(life, question, answer)
+    _obey_advice_of_history(life, question, answer, end)
     return answer
 
 

@@ -87,6 +87,21 @@ def test_a_restore_is_offered_only_if_it_brings_that_version_back(
     assert history(change, hints=hints).endswith(ending)
 
 
+@pytest.mark.parametrize("change", [jute.set_data("/shop/lock", b"new"), delete("/shop/lock")], ids=["changed", "released"])
+def test_an_ephemeral_znode_is_only_shown(history: History, change: Transaction) -> None:
+    assert history(LOCK[0], *by(3, change), below=True).endswith("zkboot show /shop/lock --before 0x100000006")
+
+
+def test_a_znode_in_the_place_of_an_ephemeral_one_is_restored(history: History) -> None:
+    text = history(*LOCK, create("/shop/lock"), delete("/shop/lock"), below=True)
+    assert text.endswith("zkboot restore --path /shop/lock --before 0x100000008")
+
+
+@pytest.mark.parametrize("change", [jute.set_data("/shop/new", b"new"), delete("/shop/new")], ids=["changed", "deleted"])
+def test_nothing_is_offered_from_before_the_transaction_that_created_the_znode(history: History, change: Transaction) -> None:
+    assert "--before" not in history(jute.multi(create("/shop/new"), change), below=True)
+
+
 def test_a_clear_case_has_no_doubts(history: History) -> None:
     text = history(*RECURSIVE_DELETES["a shell loop"])
     assert "before 4 sessions deleted it and 3 znodes below it" in text and "--below" not in text
@@ -122,3 +137,52 @@ def test_the_children_that_raise_a_counter_are_left_out(history: History) -> Non
     counting = jute.multi(create("/shop/zkboot-1f"), *[create("/shop/zkboot-0a"), delete("/shop/zkboot-0a")] * 3)
     text = history(counting, below=True)
     assert "zkboot-0a" not in text and "zkboot-1f" in text
+
+
+def read_history_with_gaps(folder: Path, logged: list[Transaction], lost: set[int], backup_sizes: tuple[int, ...]) -> str:
+    """Return the output of `history /shop`. The stream lacks the `lost` positions, and each backup has so many transactions."""
+    bucket = MemoryBucket()
+    start = 1 << 32
+    write_snapshot(folder / "version-2", start)
+    for size in backup_sizes:
+        jute.write_log(folder / "version-2", start + 1, *logged[:size])
+        back_up_data_dir(bucket, folder)
+    for position, entry in enumerate(jute.pack_log_entries(start + 1, logged)):
+        if position not in lost:
+            key = segments.build_segment_key(STREAMS_PREFIX, IDENTITY, start + position, start + position + 1, 1)
+            bucket.put(key, segments.encode_segment([entry]))
+    found = history_reader.read_znode_history(make_repository(bucket), IDENTITY.cluster_id, "/shop", False)
+    return history_output.format_history(found, below=False)
+
+
+CREATE, CHANGE, DELETE, OTHER = create("/shop"), jute.set_data("/shop", b"new"), delete("/shop"), jute.set_data("/", b"")
+
+
+@pytest.mark.parametrize(
+    ("logged", "lost", "backup_sizes"),
+    [
+        pytest.param([OTHER, OTHER, OTHER, CREATE, DELETE, OTHER], {2, 4}, (1, 5), id="created between two gaps"),
+        pytest.param([CREATE, OTHER, OTHER, CHANGE, DELETE, OTHER], {2, 4}, (1, 5), id="changed between two gaps"),
+        pytest.param([CREATE, OTHER, CHANGE, CHANGE, OTHER], {2, 3}, (1, 4), id="changed twice in a gap"),
+        pytest.param([CREATE, OTHER, CHANGE, OTHER, DELETE], {2}, (1,), id="deleted after a gap"),
+        pytest.param([CREATE, CHANGE, OTHER], set(), (2,), id="changed before the first backup"),
+    ],
+)
+def test_no_command_is_offered_for_a_version_that_no_backup_leads_to(
+    tmp_path: Path, logged: list[Transaction], lost: set[int], backup_sizes: tuple[int, ...]
+) -> None:
+    text = read_history_with_gaps(tmp_path, logged, lost, backup_sizes)
+    assert "No backup leads to /shop as it was" in text and "--before" not in text
+
+
+@pytest.mark.parametrize(
+    ("logged", "lost", "backup_sizes", "zxid"),
+    [
+        pytest.param([CREATE, CHANGE, DELETE, OTHER], {2}, (1, 3), "0x100000003", id="deleted in the first gap"),
+        pytest.param([CREATE, OTHER, CHANGE, OTHER, DELETE], {2}, (1, 3), "0x100000005", id="a backup has closed the gap"),
+    ],
+)
+def test_a_version_beside_a_gap_is_offered_if_a_backup_leads_to_it(
+    tmp_path: Path, logged: list[Transaction], lost: set[int], backup_sizes: tuple[int, ...], zxid: str
+) -> None:
+    assert f"zkboot restore --path /shop --before {zxid}" in read_history_with_gaps(tmp_path, logged, lost, backup_sizes)
