@@ -53,6 +53,16 @@ def test_a_halt_has_one_choice_a_line_for_the_operator_and_one_line_in_the_log(d
     assert "\n" not in node.said
 
 
+def test_a_halt_without_a_backup_names_a_former_location_before_the_empty_tree(directed: Director) -> None:
+    (node,) = directed.grow(1)
+    directed.sim.ensemble.end(node.address, silent=False)
+    node.wipe()
+    directed.wait(lambda: node.said.startswith("halted"), "a halt")
+    former_location, empty_tree = plan_cycle(node.world, node.settings).decision.choices
+    assert "read_backups" in former_location and "`zkboot restore --from " in former_location
+    assert "`zkboot create --accept-data-loss`" in empty_tree
+
+
 def test_a_restore_that_does_not_fit_is_a_halt(directed: Director, monkeypatch: pytest.MonkeyPatch) -> None:
     (old,) = directed.grow(1)
     directed.back_up()

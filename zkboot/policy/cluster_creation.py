@@ -4,7 +4,13 @@ from zkboot.model import Action, Decision, DiskState, GenerationState
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.conflicts import advise_listing_record_versions
 from zkboot.policy.lost_record import find_instance_with_newest_data
-from zkboot.policy.row_helpers import MAY_LOSE_WRITES, make_decision, make_halt_decision, termination_reason
+from zkboot.policy.row_helpers import (
+    ADVICE_ON_MOVED_BACKUPS,
+    MAY_LOSE_WRITES,
+    make_decision,
+    make_halt_decision,
+    termination_reason,
+)
 from zkboot.policy.terms import SOURCE_ACCEPTED_DATA_LOSS
 
 
@@ -21,7 +27,7 @@ def halt_for_lost_record(view: ClusterView) -> Decision:
             f"to continue from these backups, run {restore_command}",
         )
     deleted = "If that cluster was deleted on purpose, delete the parameter too: a new, empty cluster then begins. Else the"
-    opening = deleted if is_only_ssm_marker_left(view) else "The"
+    opening = f"If {ADVICE_ON_MOVED_BACKUPS}. {deleted}" if is_only_ssm_marker_left(view) else "The"
     choices = [f"put the record back: {advise_listing_record_versions(view)}"]
     if adoption := advise_adoption(view, "if "):
         choices.append(adoption)

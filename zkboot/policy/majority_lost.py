@@ -19,7 +19,14 @@ from zkboot.policy.cluster_creation import advise_adoption
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.data_loss import backup_is_lossless, data_is_lossless, generation_may_have_writes
 from zkboot.policy.ranking import DataRank
-from zkboot.policy.row_helpers import MAY_LOSE_WRITES, condition_has_lasted, make_decision, make_halt_decision, termination_reason
+from zkboot.policy.row_helpers import (
+    ADVICE_ON_MOVED_BACKUPS,
+    MAY_LOSE_WRITES,
+    condition_has_lasted,
+    make_decision,
+    make_halt_decision,
+    termination_reason,
+)
 from zkboot.policy.terms import election_rank, majority_of, restore_due_condition_name
 
 MAX_STREAM_LAG_SECONDS = 4.0  # a bucket may lack the writes of this time although its stream works
@@ -356,13 +363,21 @@ def list_recovery_choices(view: ClusterView) -> Iterator[str]:
         for (epoch, zxid), instance_id, _ in view.ranked_survivor_data[:1]
     ]
     replaced = list(describe_choices_of_replaced_generations(view))
+    from_former_location = [f"if {ADVICE_ON_MOVED_BACKUPS}"] if backups_may_have_moved(view) else []
     if newest_backup_is_lossless(view):
         yield from (*restore, *from_copy, *reseed, *replaced)
     elif backup_is_newer_than_survivors(view):
         yield from (*from_copy, *restore, *reseed, *replaced)
     else:
-        yield from (*from_copy, *reseed, *replaced, *restore)
+        yield from (*from_copy, *reseed, *from_former_location, *replaced, *restore)
     yield "`zkboot create --accept-data-loss` begins with an empty tree, and loses all data"
+
+
+def backups_may_have_moved(view: ClusterView) -> bool:
+    """Whether the cluster has had data, but has no backup in the present location."""
+    assert view.record is not None
+    has_had_data = bool(view.record.created) or view.record.state is not GenerationState.CREATING
+    return has_had_data and view.newest_backup is None
 
 
 def describe_restore_choice(view: ClusterView, backup: BackupSummary) -> str:

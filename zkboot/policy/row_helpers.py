@@ -8,6 +8,12 @@ TERMINATING_REASON = "Auto Scaling is terminating this instance"
 LEAVE_COMMAND_REASON = "an operator takes out this instance"
 ADVICE_ON_MISSING_REPORT = "see docs/halted.md#an-instance-does-not-report"
 MAY_LOSE_WRITES = "and may lose later writes"  # ends a choice that is not proved to be lossless
+# This follows an "if". A node knows only the present locations of the backups, so it cannot fill in the former one.
+ADVICE_ON_MOVED_BACKUPS = (
+    "the backups or their copies were in another bucket or prefix before, add that location to the module's read_backups: "
+    f"`zkboot restore --from s3://BUCKET/PREFIX/` then continues from there, {MAY_LOSE_WRITES} "
+    "(docs/halted.md#the-backups-were-moved)"
+)
 WITHDRAW_SHUTDOWN_REPORT_REASON = (
     "this instance was shut down and runs again: it takes its last report back before it starts its server"
 )

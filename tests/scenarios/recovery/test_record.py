@@ -92,9 +92,8 @@ def test_after_a_destroyed_stack_a_new_cluster_begins_when_its_parameter_is_dele
     ssm.put_parameter(Name=left, Value="deleted", Type="SecureString")
     zk = region.group(1)
     machine = region.wait_until(lambda: zk.living, "the instance is there")[0]
-    wait_for_log_line(
-        machine, rf"halted: .* the parameter {left} \(cluster deleted\)\. If .* on purpose, delete the parameter too", region
-    )
+    advice = "If .* `zkboot restore --from .* If .* on purpose, delete the parameter too"
+    wait_for_log_line(machine, rf"halted: .* the parameter {left} \(cluster deleted\)\. {advice}", region)
     assert read_cluster_record(zk) == {}
     ssm.delete_parameter(Name=left)
     with assert_no_write_lost(zk):
