@@ -74,7 +74,7 @@ def show(options: Namespace) -> int:
     or --before, it shows the newest state in the bucket. It escapes terminal control characters, unless you give --raw.
 
     With the name of a backup after --at, the command reads exactly that backup. This works for each backup that `zkboot backups`
-    lists: also for an import, for another cluster's backup, and for one that a restore has discarded.
+    lists: also for an import, for another cluster's backup, and for one whose changes a restore has undone.
 
     The exit code is 1 if the znode did not exist. It is 3 if the bucket's data ends before the requested point, and the znode did
     not exist at that end.

@@ -80,8 +80,8 @@ def _suggest_unrelated_backup(history: ZnodeHistory, hints: HintRewriter) -> Ite
     if names := history.unrelated_backup_names:
         show = hints.rewrite_text(f"zkboot show {quote_for_shell(history.path)} --at {names[-1]}")
         yield (
-            f"Other backups ({len(names)}) are not part of this history, such as imports or those that a restore has discarded."
-            f" To read the newest of them: {show}"
+            f"Other backups ({len(names)}) are not part of this history, such as imports or those whose changes a restore has"
+            f" undone. To read the newest of them: {show}"
         )
 
 

@@ -38,8 +38,8 @@ def find_expired_segment_keys(
     Such a restore begins with a backup. So all segments after the newest verified backup of that age are kept, or, if no backup
     is that old, all segments after the oldest backup. Without a verified backup, no segment expires.
 
-    If a restore has discarded that backup, the segments that lead past it to the present data are kept too. `kept_zxids` is the
-    result of `lineage_markers.find_kept_zxids` for the present generation.
+    If a restore has gone back to before that backup, the segments that lead past it to the present data are kept too.
+    `kept_zxids` is the result of `lineage_markers.find_kept_zxids` for the present generation.
     """
     expiry_time = listing.listed_at - retention_days * DAY_SECONDS
     verified = [

@@ -69,7 +69,7 @@ def _find_next_backup(repository: BackupRepository, listing: Catalogue, backup: 
 
 
 def find_route(stream: Stream, backup: Manifest, end: Position) -> Route | None:
-    """Return the route from a backup to `end`; None if `end` is of another lineage, or if a restore has discarded the backup."""
+    """Return the route from a backup to `end`; None if `end` is of another lineage, or does not descend from the backup."""
     lineage = stream.split_by_lineage(backup).get(stream.find_lineage(end.generation))
     if lineage is None or (spans := lineage.find_spans_between(backup.last, end.zxid, end.generation)) is None:
         return None
