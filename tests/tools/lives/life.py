@@ -8,6 +8,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, redirect_stderr, redirect_stdout
 from dataclasses import dataclass
+from itertools import takewhile
 from typing import Any, NamedTuple
 
 from tests.lab.stream import BACKUPS_PREFIX, STREAMS_PREFIX
@@ -154,7 +155,9 @@ class Life:
         has_failed = self.type(command, cluster).error is not None
         rules = cluster.settings.backup
         now = self.clock.time
-        if not has_failed and now - self.retention_changed_at > PRUNE_DELAY_SECONDS:
+        due = now - PRUNE_DELAY_SECONDS
+        has_old_backup = any(backup.made_at < due for backup in before[0].backups)  # without one, the timer prunes no bucket
+        if not has_failed and has_old_backup and self.retention_changed_at < due:
             for bucket in [cluster.primary] if command == "prune" else cluster.buckets:
                 self._require_expired_data_gone(cluster, bucket)
         for bucket, held in zip(cluster.buckets, before, strict=True):
@@ -183,7 +186,7 @@ class Life:
         """Require that no segment and no backup is left that an expired backup of the present data has superseded."""
         rules = cluster.settings.backup
         due = self.clock.time - PRUNE_DELAY_SECONDS
-        ancestry = set(cluster.state.ancestry())
+        ancestry = set(takewhile(lambda state: state.maker[0] == cluster.id, cluster.state.ancestry()))
         backups = self.oracle.find_holdings(bucket, cluster.id).backups
         verified = [backup for backup in backups if f"{BACKUPS_PREFIX}{backup.name}.verified.json" in bucket.objects]
         old = [backup for backup in verified if backup.made_at < due]
