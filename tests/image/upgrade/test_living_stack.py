@@ -40,6 +40,7 @@ RELEASES = {
     "0.14.0": "591b8ea5",
     "0.15.0": "72b7e543",
     "0.16.0": "b7c76d6f",
+    "0.17.0": "093a4556",
 }
 CLUSTER, NAME, ZONE = "upgraded", "zk.upgraded.internal", "Z0123456789ABCDEFGHIJ"
 WAIT = ("status", "--wait", "--timeout", "20m")
