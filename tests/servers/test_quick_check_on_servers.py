@@ -21,7 +21,7 @@ from tests.lab.zk_data import LARGE_TREE_ZNODES, large_tree, write_snapshot
 from zkboot.host.clock import SystemClock
 from zkboot.model import Mode
 from zkboot.monitoring import metrics_collector
-from zkboot.settings import loading
+from zkboot.settings import loading, sizing
 from zkboot.zookeeper.config import dynamic_config
 from zkboot.zookeeper.data.snapshot_verifier import SnapshotVerifier
 from zkboot.zookeeper.protocol import four_letter_words
@@ -237,6 +237,7 @@ def test_its_figures_are_one_line_to_the_journal_and_as_light(node: Node, tmp_pa
             "_aws",
             "Version",
             "HeapUsed",
+            "HeapBytes",
             "NewGeneration",
             "Pulse",
             "Impaired",
@@ -265,7 +266,7 @@ def test_its_figures_are_one_line_to_the_journal_and_as_light(node: Node, tmp_pa
         "Tolerance": 0,
         "Spares": 0,
     }
-    assert second["Pulse"] >= 0 and second["Impaired"] == 0
+    assert second["Pulse"] >= 0 and second["Impaired"] == 0 and second["HeapBytes"] >= sizing.MIN_HEAP_BYTES
     assert 0 < second["DiskUsed"] <= 100 and second["Znodes"] >= 5
 
 
