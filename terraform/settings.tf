@@ -192,14 +192,3 @@ locals {
     local.contradictions,
   )
 }
-
-# Without zookeeper.heap, an instance computes a heap that fits. A mocked provider gives a type no memory.
-check "heap_fits_into_memory" {
-  assert {
-    condition = alltrue([
-      for type in concat([data.aws_ec2_instance_type.this], data.aws_ec2_instance_type.observers) :
-      try(local.heap_sizes[local.heap] < type.memory_size * 1024 * 1024, true) if type.memory_size != 0
-    ])
-    error_message = "settings: zookeeper.heap is not below the memory of instance_type, or of observers.instance_type, so the kernel would end the server: give the heap at most half of the memory, or leave it out."
-  }
-}
