@@ -19,6 +19,7 @@ BUCKET = "s3:::zkboot-CLUSTER"
 TYPED: dict[str, tuple[str, ...]] = {
     "autoscaling describe-auto-scaling-groups": ("viewer", "*"),
     "autoscaling describe-scaling-activities": ("viewer", "*"),
+    "cloudwatch get-metric-data": ("viewer", "*"),
     "ec2 describe-images": ("viewer", "*"),
     "ec2 describe-instance-status": ("viewer", "*"),
     "ec2 describe-instances": ("viewer", "*"),
@@ -63,6 +64,7 @@ TYPED: dict[str, tuple[str, ...]] = {
     "iam put-role-policy": ("administrator", "*"),
     "kms create-grant": ("administrator", "*"),
     "route53 associate-vpc-with-hosted-zone": ("administrator", "*", "route53:AssociateVPCWithHostedZone"),
+    "route53 change-resource-record-sets": ("administrator", "*"),
     "route53 create-vpc-association-authorization": ("administrator", "*"),
     "s3 cp -": ("administrator", f"{BUCKET}/backups/CLUSTER/1.damaged.json", "s3:PutObject"),
     "s3 rm": ("administrator", f"{BUCKET}/backups/CLUSTER/1.manifest.json", "s3:DeleteObject"),
