@@ -183,5 +183,7 @@ def test_only_a_long_launch_without_any_log_message_is_called_silent(
 
 
 def test_a_cleanup_without_a_dns_name_needs_no_route_53(region: StackRegion) -> None:
-    with region.deny("route53:*"):
-        assert "there is nothing to delete" in run_zkboot_cli("cleanup", "--dry-run", cluster="gone").out
+    region.gateway.calls.clear()
+    assert "there is nothing to delete" in run_zkboot_cli("cleanup", "--dry-run", cluster="gone").out
+    services = {action.partition(":")[0] for _, action in region.gateway.calls}
+    assert "ssm" in services and "route53" not in services
