@@ -12,7 +12,7 @@ import pytest
 
 from tests.lab import processes
 from tests.lab.full import cgroups
-from tests.lab.full.down import tear_down
+from tests.lab.full.down import remove_leftovers
 from tests.lab.full.ec2 import Image
 from tests.lab.machines import CHECKOUT
 from tests.lab.region import LAB_DIR
@@ -54,7 +54,7 @@ def test_a_killed_lab_leaves_nothing(lab: "subprocess.Popen[str]", hypervisor_to
     lab.wait()
     until(lambda: not processes.is_alive(nspawn) and not processes.is_alive(hypervisor), "the container has ended")
     said: list[str] = []
-    assert tear_down(said.append), said
+    assert remove_leftovers(said.append), said
     assert not root.exists() and not (cgroups.lab_cgroup() / root.parent.name).exists()
     assert str(LAB_DIR) not in Path("/proc/self/mountinfo").read_text()
     until(lambda: str(root)[-63:] not in loops(), "the loop device is free")

@@ -19,7 +19,7 @@ EXIT_TIMEOUT_SECONDS = 90.0  # seconds for a running lab to end by itself, and f
 
 
 def tear_down(log: Callable[[str], None]) -> bool:
-    """Clean up, and return whether nothing is left."""
+    """End each running `make lab`, clean up, and return whether nothing is left."""
     for pid in running_labs():
         log(f"ending the lab of process {pid}")
         os.kill(pid, signal.SIGTERM)
@@ -27,6 +27,11 @@ def tear_down(log: Callable[[str], None]) -> bool:
             log(f"process {pid} does not end by itself: killing it")
             os.kill(pid, signal.SIGKILL)
             wait_for_exit(pid)
+    return remove_leftovers(log)
+
+
+def remove_leftovers(log: Callable[[str], None]) -> bool:
+    """Clean up after the labs that have ended, and return whether nothing of them is left. A running lab goes on."""
     clean_cgroups()
     clean_up_dead_regions()  # last, because a process that has not ended yet would write into the folders again
     left = sorted(str(folder) for folder in leftover_paths())
