@@ -138,7 +138,7 @@ def complete_launch_hook(context: ActionContext) -> str:
     hook = context.settings.aws.launch_hook
     with step("let in"):
         completed = context.world.group.complete_hook(hook)
-    return context.decision.reason + ("" if completed else format_hook_not_waiting_hint(hook))
+    return context.decision.reason + ("" if completed else explain_hook_not_waiting(context, hook))
 
 
 def abandon_launch_hook(context: ActionContext) -> str:
@@ -147,7 +147,7 @@ def abandon_launch_hook(context: ActionContext) -> str:
     context.log(context.decision.reason)  # the instance may end before this cycle does
     with step("abandon"):
         abandoned = context.world.group.abandon_hook(hook)
-    return context.decision.reason + ("" if abandoned else format_hook_not_waiting_hint(hook))
+    return context.decision.reason + ("" if abandoned else explain_hook_not_waiting(context, hook))
 
 
 def request_instance_replacement(context: ActionContext) -> str | None:
@@ -166,6 +166,16 @@ def request_instance_replacement(context: ActionContext) -> str | None:
         )
         return f"{context.decision.reason}; WARNING: that was refused ({denied}). Replace it yourself: `{command}`"
     return None
+
+
+def explain_hook_not_waiting(context: ActionContext, hook: str) -> str:
+    """Return why the instance may stay in Pending:Wait. If the group has a hook of this name, the setting is right."""
+    other_hook = "if the instance stays in Pending:Wait, another launch hook of the group holds it"
+    try:
+        hook_exists = context.world.group.get_hook_timeout(hook) > 0
+    except UnknownFact:
+        return f"; no lifecycle hook {hook} waits for it: {other_hook}, or aws.launch_hook is wrong"
+    return f"; its lifecycle hook {hook} has ended: {other_hook}" if hook_exists else format_hook_not_waiting_hint(hook)
 
 
 def format_hook_not_waiting_hint(hook: str) -> str:

@@ -45,7 +45,7 @@ def test_observers_are_compared_only_with_their_own_group() -> None:
 @pytest.mark.parametrize("waits", (True, False))
 def test_one_that_is_given_up_says_why_before_it_ends(waits: bool) -> None:
     said = list[str]()
-    group = SimpleNamespace(abandon_hook=lambda hook: said.append(f"{hook} ends") or waits)
+    group = SimpleNamespace(abandon_hook=lambda hook: said.append(f"{hook} ends") or waits, get_hook_timeout=lambda hook: 0.0)
     context = SimpleNamespace(
         decision=Decision(6, Action.ABANDON_LAUNCH, "a third image"),
         log=said.append,
