@@ -12,8 +12,8 @@ The rules come from the EC2 Auto Scaling User Guide, if the guide states them:
   down. It leaves the group once EC2 says `terminated`. A terminating instance no longer counts, so its replacement starts at
   once.
 - A hook waits for its heartbeat timeout. Each heartbeat starts the timeout again, for at most 100 timeouts or 48 hours, whichever
-  is less. Then the hook's default result counts. ABANDON at a launch terminates the instance without the termination hook.
-  ABANDON at a termination only skips the other hooks.
+  is less. Then the hook's default result counts. ABANDON at a launch terminates the instance, with the termination hook
+  unless `termination_hook_after_abandon` is false. ABANDON at a termination only skips the other hooks.
 - Health is checked only for instances in service ("Health checks for instances in an Auto Scaling group"). An instance that
   dies in Pending:Wait counts as capacity until its hook ends. The grace period is taken to be over. A data volume is not checked.
 - If an instance in service is stopped or terminated, fails EC2's status checks, or was set unhealthy, Auto Scaling terminates
@@ -95,6 +95,7 @@ class AutoScaling:
         self.launch_retry_seconds = 1.0  # seconds after a launch that failed
         self.refresh_ignores_zones = False  # a refresh launches without regard to the instances that it will terminate
         self.marks_late = False
+        self.termination_hook_after_abandon = True
         self.hanging: set[str] = set()  # the instances whose stop or termination must be forced
         self.draining = 0.0  # seconds: the deregistration delay of a load balancer
         self.warm_up = 0.0  # seconds from a new instance's coming into service until a refresh goes on
@@ -355,8 +356,7 @@ class AutoScaling:
             return
         waits.clear()
         if state.lifecycle_state == "Pending:Wait":
-            self._record(state.auto_scaling_group, f"Terminating EC2 instance: {state.instance.id}", "its launch was abandoned.")
-            state.lifecycle_state = "Terminating:Proceed"
+            self._end(state, "its launch was abandoned.", with_hooks=self.termination_hook_after_abandon)
 
     def _proceed(self, state: InstanceState) -> None:
         """Move one instance as far through its lifecycle as no hook holds it."""
@@ -456,12 +456,13 @@ class AutoScaling:
         self.reused = ""
         return address
 
-    def _end(self, state: InstanceState, cause: str) -> None:
+    def _end(self, state: InstanceState, cause: str, with_hooks: bool = True) -> None:
         if state.lifecycle_state.startswith("Terminating"):
             return
         self._waits.pop(state.instance.id, None)
-        state.lifecycle_state, self._since[state.instance.id] = "Terminating", time.monotonic()
-        if not self.draining:
+        state.lifecycle_state = "Terminating" if with_hooks else "Terminating:Proceed"
+        self._since[state.instance.id] = time.monotonic()
+        if with_hooks and not self.draining:
             self._open_hooks(state, TERMINATING, "Terminating:Wait")
         self._record(state.auto_scaling_group, f"Terminating EC2 instance: {state.instance.id}", cause)
         self.tell(f"{state.instance.id} is being terminated: {cause}")

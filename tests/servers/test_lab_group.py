@@ -149,11 +149,35 @@ def test_an_instance_that_dies_during_its_launch_is_replaced_only_when_its_hook_
     region.wait_until(lambda: len(group.living) == 2, "it is replaced")
 
 
-def test_an_abandoned_launch_is_replaced_and_a_silent_one_times_out(region: Region) -> None:
+def abandon_a_launch(region: Region, by_timeout: bool) -> Machine:
+    """Return the abandoned machine, once its replacement is launched."""
     group = talking(region, 1)
-    first = group.living[0]
-    let_in(region, first, "ABANDON")
-    region.wait_until(lambda: region.ec2_state(first) == "terminated" and group.living, "the abandoned one is replaced")
+    (machine,) = group.living
+    if by_timeout:
+        region.autoscaling.advance_hook_clock(machine.instance_id, 30_000)
+    else:
+        let_in(region, machine, "ABANDON")
+    region.wait_until(lambda: len(group.machines) == 2, "the abandoned one is replaced")
+    return machine
+
+
+@pytest.mark.parametrize("by_timeout", [False, True])
+def test_an_abandoned_launch_waits_for_the_termination_hook(region: Region, by_timeout: bool) -> None:
+    machine = abandon_a_launch(region, by_timeout)
+    assert (region.lifecycle(machine), region.ec2_state(machine)) == ("Terminating:Wait", "running")
+    let_go(region, machine)
+    region.wait_until(lambda: region.ec2_state(machine) == "terminated", "it ends once let go")
+
+
+@pytest.mark.parametrize("by_timeout", [False, True])
+def test_an_abandoned_launch_skips_the_termination_hook_under_the_other_rule(region: Region, by_timeout: bool) -> None:
+    region.autoscaling.termination_hook_after_abandon = False
+    machine = abandon_a_launch(region, by_timeout)
+    assert region.lifecycle(machine) != "Terminating:Wait"
+    region.wait_until(lambda: region.ec2_state(machine) == "terminated", "it ends by itself")
+
+
+def test_both_hooks_of_a_silent_instance_time_out(region: Region) -> None:
     silent = region.group(1, name="silent", command=TALKS, heartbeat_timeout=1)
     launched = region.wait_until(lambda: list(silent.machines.values()), "one that says nothing is launched")[0]
     region.wait_until(lambda: region.ec2_state(launched) == "terminated", "the silent one times out (ABANDON)")
@@ -183,7 +207,7 @@ def test_no_heartbeat_keeps_a_hook_waiting_beyond_awss_limit(region: Region) -> 
     )
     assert remaining(region, machine) <= 100
     region.autoscaling.advance_hook_clock(machine.instance_id, 100)
-    region.wait_until(lambda: region.ec2_state(machine) == "terminated", "its time is over (ABANDON)")
+    region.wait_until(lambda: region.lifecycle(machine) == "Terminating:Wait", "its time is over (ABANDON)")
 
 
 def test_a_full_zone_is_said_in_the_activities(region: Region) -> None:
