@@ -82,7 +82,7 @@ def _format_member_table(facts: ClusterFacts) -> list[str]:
         # A quorum may include an unhealthy host that has returned, and whose zkboot has not reported yet.
         is_dead = member.is_dead and is_in_outage
         server = "dead host" if is_dead else _describe_server_for_people(member)
-        fields = _build_member_document(member, facts.now) | {"server": server}
+        fields: dict[str, Any] = _build_member_document(member, facts.now) | {"server": server}
         if member.unhealthy and not is_dead and member.lifecycle == "InService":
             fields["lifecycle"] += ", unhealthy"
         cells = (_format_cell(fields[key]) for key in columns)
