@@ -13,6 +13,7 @@ from zkboot.aws.cloudwatch_logs import LogGroup
 from zkboot.errors import UnknownFact
 from zkboot.model import HeapComparison
 from zkboot.monitoring.logs.journal import METRICS_STREAM
+from zkboot.monitoring.metrics import compute_window_start_ms
 from zkboot.monitoring.metrics_collector import HEAP_FIELD
 from zkboot.settings import sizing
 from zkboot.settings.keys import Settings
@@ -46,9 +47,9 @@ class MemberHeaps(HeapsApi):
         settings = self._settings
         if not settings.aws.log_group:
             raise UnknownFact("the cluster has no log group")
-        since = now - max(MIN_METRICS_WINDOW_SECONDS, 3 * settings.timing.recover_interval)
+        since_ms = compute_window_start_ms(now, settings.timing.recover_interval, MIN_METRICS_WINDOW_SECONDS)
         stream = f"{comparison.member}/{METRICS_STREAM}"
-        events = LogGroup(settings.aws, settings.aws.log_group).read_events(int(since * 1000), None, stream)
+        events = LogGroup(settings.aws, settings.aws.log_group).read_events(since_ms, None, stream)
         lines = (event.message for event in events if event.stream == stream)
         heaps = [heap for line in lines if (heap := parse_heap_bytes(line, comparison.used_bytes))]
         if not heaps:

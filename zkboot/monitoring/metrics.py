@@ -149,3 +149,11 @@ def build_emf_document(
     ]
     metadata = {"Timestamp": int(now * 1000), "CloudWatchMetrics": directives}
     return {"_aws": metadata, CLUSTER_DIMENSION: cluster, INSTANCE_DIMENSION: instance_id, **extra_fields, **values}
+
+
+def compute_window_start_ms(now: float, recover_interval: float, min_seconds: float) -> int:
+    """Return the time from which a member's recent metrics are read, in milliseconds since 1970.
+
+    A member sends one document in each `recover_interval`. The window has room for three, so one may be late or lost.
+    """
+    return int((now - max(min_seconds, 3 * recover_interval)) * 1000)

@@ -19,6 +19,7 @@ from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.loop import pause
 from zkboot.model import Report
 from zkboot.monitoring.logs.journal import METRICS_STREAM
+from zkboot.monitoring.metrics import compute_window_start_ms
 from zkboot.policy.dead_hosts import may_still_boot
 from zkboot.record import store as records
 from zkboot.remote import console, current_metrics, discovery, recovery_facts
@@ -293,7 +294,7 @@ def _load_living_instances(
     ]
     with best_effort():
         interval = settings.timing.recover_interval
-        since_ms = int((now - max(MAX_METRICS_AGE_SECONDS, 3 * interval)) * 1000)
+        since_ms = compute_window_start_ms(now, interval, MAX_METRICS_AGE_SECONDS)
         logs = LogGroup(settings.aws, settings.aws.log_group)
         return add_metrics(living, logs.read_events(since_ms, None, "", filter_pattern='"CloudWatchMetrics"'), now, interval)
     return living
