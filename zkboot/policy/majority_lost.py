@@ -1,6 +1,9 @@
-"""The decisions after the quorum is lost: wait for an election or for reports, reseed, restore, create again, or halt."""
+"""The decisions after the quorum is lost: wait for an election or for reports, reseed, restore, or create again.
 
-from collections.abc import Iterable, Iterator
+If none of these is allowed, `recovery_choices` halts.
+"""
+
+from collections.abc import Iterable
 
 from zkboot.model import (
     Action,
@@ -15,19 +18,15 @@ from zkboot.model import (
     Server,
     Unknown,
 )
-from zkboot.policy.cluster_creation import advise_adoption
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.data_loss import backup_is_lossless, data_is_lossless, generation_may_have_writes
 from zkboot.policy.ranking import DataRank
 from zkboot.policy.row_helpers import (
-    ADVICE_ON_MOVED_BACKUPS,
-    MAY_LOSE_WRITES,
     condition_has_lasted,
     make_decision,
-    make_halt_decision,
     termination_reason,
 )
-from zkboot.policy.terms import election_rank, majority_of, restore_due_condition_name
+from zkboot.policy.terms import majority_of, restore_due_condition_name
 
 MAX_STREAM_LAG_SECONDS = 4.0  # a bucket may lack the writes of this time although its stream works
 S3_CLOCK_SKEW_SECONDS = 2.0  # S3 may date an object this much later than the listing that shows it
@@ -336,80 +335,6 @@ def create_cluster_again(view: ClusterView) -> Decision:
     return make_decision(Action.CREATE, f"{text}: creating generation {view.record.generation + 1}")
 
 
-def halt_with_recovery_choices(view: ClusterView) -> Decision:
-    """Halt, and list the commands that an operator can choose from, each with the data from which it continues."""
-    lost_voters = [describe_last_known_data(view, v) for v in view.newest_known_voters if view.voter_is_lost(v)]
-    lost = "; ".join(lost_voters or ["every disk of the generation"]) + describe_non_voter_reports(view)
-    lacks_proof = view.observation.limits.require_lossless and recovery_may_lose_writes(view)
-    cause = ", ensemble.require_lossless forbids a recovery that may lose writes" if lacks_proof else ""
-    return make_halt_decision(
-        f"too few voters of cluster {view.observation.cluster} remain (lost: {lost}){cause}",
-        *list_recovery_choices(view),
-    )
-
-
-def list_recovery_choices(view: ClusterView) -> Iterator[str]:
-    """Yield the choices that lose nothing, and then the other choices, those with the newest data first."""
-    backup = view.newest_backup
-    if backup is not None and backup.stream_read_error:
-        yield f"give the instances' role its rights back, and zkboot goes on by itself: {backup.stream_read_error}"
-    if adoption := advise_adoption(view, "if "):
-        yield adoption
-    restore = [describe_restore_choice(view, backup)] if backup is not None else []
-    copy_advice = view.observation.copy_restore_advice
-    from_copy = [f"{copy_advice}, {MAY_LOSE_WRITES}"] if copy_advice else []
-    reseed = [
-        f"`zkboot reseed` on {instance_id} continues from its data ({zxid:#x} of epoch {epoch}), {MAY_LOSE_WRITES}"
-        for (epoch, zxid), instance_id, _ in view.ranked_survivor_data[:1]
-    ]
-    replaced = list(describe_choices_of_replaced_generations(view))
-    from_former_location = [f"if {ADVICE_ON_MOVED_BACKUPS}"] if backups_may_have_moved(view) else []
-    if newest_backup_is_lossless(view):
-        yield from (*restore, *from_copy, *reseed, *replaced)
-    elif backup_is_newer_than_survivors(view):
-        yield from (*from_copy, *restore, *reseed, *replaced)
-    else:
-        yield from (*from_copy, *reseed, *from_former_location, *replaced, *restore)
-    yield "`zkboot create --accept-data-loss` begins with an empty tree, and loses all data"
-
-
-def backups_may_have_moved(view: ClusterView) -> bool:
-    """Whether the cluster has had data, but has no backup in the present location."""
-    assert view.record is not None
-    has_had_data = bool(view.record.created) or view.record.state is not GenerationState.CREATING
-    return has_had_data and view.newest_backup is None
-
-
-def describe_restore_choice(view: ClusterView, backup: BackupSummary) -> str:
-    name = "" if backup.streamed else f" {backup.name}"
-    loss = "and loses no write" if backup_is_lossless(view, backup) else MAY_LOSE_WRITES
-    details = describe_backup_age(backup) + describe_backup_versus_survivors(view)
-    return f"`zkboot restore{name}` goes back to {backup.zxid:#x}, {details}, {loss}"
-
-
-def describe_choices_of_replaced_generations(view: ClusterView) -> Iterator[str]:
-    for instance_id, generation, data in list_replaced_generation_data(view):
-        if not newest_backup_covers(view, generation, data):
-            position = f"its {data.zxid:#x} of generation {generation} (or to the end of a stream that continues it)"
-            yield f"`zkboot backup` on {instance_id}, then `zkboot restore`, goes back to {position}, {MAY_LOSE_WRITES}"
-    for _, instance_id, quarantined in view.older_quarantined_data[:1]:
-        assert quarantined is not None
-        generation = quarantined.identity.generation if quarantined.identity else 0
-        position = f"{quarantined.zxid:#x} of generation {generation}, in its quarantine {quarantined.name}"
-        yield f"`zkboot reseed` on {instance_id} goes back to {position}, {MAY_LOSE_WRITES}"
-
-
-def describe_backup_age(backup: BackupSummary) -> str:
-    return f"{backup.age:.0f} s old" if backup.age is not None else "which may lack the last writes (`zkboot backups` says why)"
-
-
-def describe_backup_versus_survivors(view: ClusterView) -> str:
-    """Return the suffix of a message that says whether the newest backup is newer or older than the survivors' data."""
-    if backup_is_newer_than_survivors(view):
-        return ", newer than the data of every member" if view.ranked_survivor_data else ""
-    return ", older than the data of a member" if view.ranked_survivor_data else ", of a generation that was replaced"
-
-
 def list_replaced_generation_data(view: ClusterView) -> list[tuple[str, int, DiskData]]:
     """Return the instance id, the generation and the data of each survivor that has data of a replaced generation."""
     assert view.record is not None
@@ -422,25 +347,3 @@ def list_replaced_generation_data(view: ClusterView) -> list[tuple[str, int, Dis
         for i, identity, data in of_this_cluster
         if data is not None and not view.data_is_current(identity)
     ]
-
-
-def newest_backup_covers(view: ClusterView, generation: int, data: DiskData) -> bool:
-    """Whether the newest backup is at least as new as that data."""
-    backup = view.newest_backup
-    return backup is not None and (backup.identity.generation, backup.epoch, backup.zxid) >= (generation, *election_rank(data))
-
-
-def describe_non_voter_reports(view: ClusterView) -> str:
-    """Return, in words, the reports of the survivors that are not voters and have an empty disk or older data."""
-    voters = {view.instance_id_of(v) for v in view.newest_known_voters}
-    reports = [view.reports[i] for i in view.surviving_instances if i in view.reports and i not in voters]
-    text = "".join(
-        f"; {r.instance_id} reports an empty disk{describe_newest_quarantined_data(r)}"
-        for r in reports
-        if r.holds is ReportedState.STOPPED and r.data is None
-    )
-    return text + "".join(
-        f"; {i} reports {data.zxid:#x} of generation {generation}, older than the last one created"
-        for i, generation, data in list_replaced_generation_data(view)
-        if i not in voters
-    )

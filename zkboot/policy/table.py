@@ -27,6 +27,7 @@ from zkboot.policy import (
     member,
     no_quorum,
     operator_advice,
+    recovery_choices,
     reports,
     rolling_restart,
     server_health,
@@ -512,7 +513,7 @@ ROWS = name_rows(
         when(("no row above applies", lambda view: True)),
         "Halt, and list the commands that an operator can choose from.",
         "Each choice may lose data, so `zkboot` leaves the decision to an operator.",
-        majority_lost.halt_with_recovery_choices,
+        recovery_choices.halt_with_recovery_choices,
         needs_newest_backup=True,
     ),
 )

@@ -16,8 +16,8 @@ from zkboot.errors import UnknownFact
 from zkboot.migrate import backup_import
 from zkboot.migrate.snapshot_conversion import ImportRequest
 from zkboot.model import Report
-from zkboot.policy.majority_lost import describe_backup_age
 from zkboot.policy.ranking import lossless_zxids_from_shutdown_reports
+from zkboot.policy.recovery_choices import describe_backup_age
 from zkboot.text import format_duration
 
 CONFIRM = f"--confirm {CLUSTER_NAME}"
