@@ -133,8 +133,10 @@ backup.progress backup.progress FEWEST=MIN_BAR_CELLS LONGEST_REST=MAX_SLEEP_SECO
 backup.progress backup.progress line=format_progress_line resting=make_throttle screen=output_terminal shown=show_progress_bar
 backup.prune backup.retention Plan=PrunePlan
 backup.prune legacy.backups delete plan prune
-backup.prune upkeep.prune * LEFT=INCOMPLETE_GRACE_SECONDS OBJECTS=SUFFIXES_IN_DELETION_ORDER foreign=reason_backup_is_foreign
-backup.prune upkeep.prune restored=backups_needed_for_restore rules=retention_rules_from_settings
+backup.prune upkeep.prune *
+backup.prune upkeep.prune restored=backups_needed_for_restore
+backup.prune upkeep.prune_decision LEFT=INCOMPLETE_GRACE_SECONDS OBJECTS=SUFFIXES_IN_DELETION_ORDER
+backup.prune upkeep.prune_decision foreign=reason_backup_is_foreign rules=retention_rules_from_settings
 backup.restore legacy.backups NodeBackups
 backup.restore legacy.constants split
 backup.restore restore.file_writer Files=DataFileWriter Folders=TargetFolders

@@ -215,7 +215,7 @@ def test_what_was_left_by_a_killed_copy_is_deleted_a_day_later(aws: AwsNode, mon
     shelf.prune()
     before = shelf.keys()
     assert left + TARBALL_SUFFIX in before, "it may be in the making"
-    monkeypatch.setattr("zkboot.upkeep.prune.INCOMPLETE_GRACE_SECONDS", -1.0)
+    monkeypatch.setattr("zkboot.upkeep.prune_decision.INCOMPLETE_GRACE_SECONDS", -1.0)
     shelf.prune()
     assert shelf.keys() == {whole + TARBALL_SUFFIX, whole + MANIFEST_SUFFIX, whole + VERIFIED_SUFFIX, "notes.txt"}
 
