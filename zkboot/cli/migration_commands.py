@@ -21,7 +21,7 @@ from zkboot.cli.command_support import (
     report_nothing_done_on_signal,
     run_loop_under_node_lock,
 )
-from zkboot.errors import EXIT_DONE, EXIT_FAILED, SettingsError, UsageError, ZkbootError
+from zkboot.errors import EXIT_DONE, EXIT_FAILED, UsageError, ZkbootError
 from zkboot.host.clock import SystemClock
 from zkboot.loop.lock import hold_node_lock
 from zkboot.model import Mode
@@ -134,8 +134,8 @@ def _check_adoption_readiness(options: Namespace) -> int:
     def is_configured(name: str) -> bool:
         return loaded.describe_origin(name) != "default"
 
-    def load_settings_with(overrides: dict[str, str]) -> Settings:
-        return load_settings_with_origins(options.config, {**options.set, **placeholders, **overrides}).settings
+    def load_settings_with(overrides: dict[str, str], origin: str) -> Settings:
+        return load_settings_with_origins(options.config, {**options.set, **placeholders, **overrides}, origin).settings
 
     former = former_server.find_former_server(loaded.settings.node)
     path_settings = {
@@ -143,11 +143,7 @@ def _check_adoption_readiness(options: Namespace) -> int:
         for name, value in former_server.derive_path_and_port_settings(former).items()
         if not is_configured(name) and value != str(attrgetter(name)(loaded.settings))
     }
-    try:
-        derived = load_settings_with(path_settings)
-    except SettingsError as error:
-        # These values were checked as overrides, but they come from the server's file.
-        raise SettingsError(str(error).replace("--set: ", f"{former.config_path}: ")) from error
+    derived = load_settings_with(path_settings, origin=former.config_path)
     try:
         comparison, through = adoption_checks.check_running_server(derived, former, options.through or "", is_configured)
     except adoption_checks.NeverAdoptable as refusal:
@@ -169,12 +165,13 @@ def _check_adoption_readiness(options: Namespace) -> int:
             f"AWS was not checked: when the stack exists, write {', '.join(placeholders)} and aws.group into {loaded.path}"
         )
     try:
-        settings = load_settings_with(former_settings.format_as_overrides(settings_to_write))
+        settings = load_settings_with(
+            former_settings.format_as_overrides(settings_to_write), origin=""
+        )  # they are in no file yet
         if not obstacles:
             adoptions.dry_run_adoption(build_world(settings), settings, through)
     except ZkbootError as error:
-        # The values to add were checked as overrides, but nobody has typed them.
-        obstacles.append(str(error).replace("--set: ", ""))
+        obstacles.append(str(error))
     if options.json:
         print(
             json.dumps(

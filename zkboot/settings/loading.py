@@ -53,8 +53,13 @@ def load_settings(path: str | None = None, overrides: Mapping[str, str] | None =
     return load_settings_with_origins(path, overrides or {}).settings
 
 
-def load_settings_with_origins(path: str | None, overrides: Mapping[str, str]) -> LoadedSettings:
-    """Read the settings as `load_settings` does, and also return the origin of each key."""
+def load_settings_with_origins(
+    path: str | None, overrides: Mapping[str, str], origin_of_overrides: str = "--set"
+) -> LoadedSettings:
+    """Read the settings as `load_settings` does, and also return the origin of each key.
+
+    An error names `origin_of_overrides` as the place of a wrong override, or no place if that is "".
+    """
     path, text = _read_settings_file(path)
     given_values = _parse_toml(path, text)
     access_keys, access_key_problems = aws_keys.extract_access_keys(given_values, overrides)
@@ -79,18 +84,18 @@ def load_settings_with_origins(path: str | None, overrides: Mapping[str, str]) -
 
     def describe_origin(key: str) -> str:
         if key in overrides:
-            return "--set"
+            return origin_of_overrides
         if key not in given_values and key not in aws_keys.KEY_SETTINGS:
             return path if all_problems else "default"
         line = find_line_of_key(text, key)
         return f"{path}:{line}" if line else path
 
+    def describe_problem(key: str, problem: str) -> str:
+        origin, text = describe_origin(key), f"{redaction.redact_text(key)}: {problem}"
+        return f"{origin}: {text}" if origin else text
+
     if all_problems:
-        raise SettingsError(
-            _format_problems(
-                [f"{describe_origin(key)}: {redaction.redact_text(key)}: {problem}" for key, problem in all_problems]
-            )
-        )
+        raise SettingsError(_format_problems([describe_problem(key, problem) for key, problem in all_problems]))
     return LoadedSettings(_apply_derived_defaults(settings, given_values), describe_origin, path, access_keys)
 
 
