@@ -1,8 +1,6 @@
 """`make apps` with kazoo and Curator, and what its cells say."""
 
 import socket
-import subprocess
-import sys
 from pathlib import Path
 
 import pytest
@@ -10,7 +8,7 @@ from kazoo.exceptions import NoAuthError
 
 from tests.lab import ensemble
 from tests.lab.errors import NotPossibleHere
-from tests.lab.machines import CHECKOUT
+from tests.lab.former_release import unpack_former_node
 from tests.lab.region import Region
 from tests.tools.apps.faults import FAULTS, three
 from tests.tools.apps.libraries import CuratorDefaults, Kazoo
@@ -61,9 +59,7 @@ def test_kazoo_and_curator_stay_correct_when_a_majority_is_lost_with_writes(tmp_
 
 @pytest.mark.long
 def test_curator_outlives_all_members_and_the_way_back_to_the_former_release(tmp_path: Path) -> None:
-    archive = subprocess.run(["git", "-C", CHECKOUT, "archive", RELEASE, "zkboot", "tests"], capture_output=True, check=True)
-    subprocess.run(["tar", "-x", "-C", tmp_path], input=archive.stdout, check=True)
-    former = ("/usr/bin/env", f"PYTHONPATH={tmp_path}", sys.executable, "-P", "-m", "tests.lab.node")
+    former = unpack_former_node(RELEASE, tmp_path)
     faults = {fault.name: fault for fault in FAULTS}
     with Region() as region:
         zk = three(region)

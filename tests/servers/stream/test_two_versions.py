@@ -2,15 +2,13 @@
 
 import base64
 import json
-import subprocess
-import sys
 from pathlib import Path
 
 import pytest
 
 from tests.lab import ensemble
+from tests.lab.former_release import unpack_former_node
 from tests.lab.group import ZKBOOT_COMMAND
-from tests.lab.machines import CHECKOUT
 from tests.lab.region import Region
 from tests.lab.restores import CONFIRM, ensure_current_backup
 from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, assert_generation_created, assert_no_write_lost, newest_machine
@@ -20,16 +18,6 @@ pytestmark = pytest.mark.slow
 FORMER = "31d4900"  # the commit of 0.1.0 (docs/compatibility.md)
 
 
-@pytest.fixture
-def former(tmp_path: Path) -> Path:
-    """Return the folder with the code of 0.1.0."""
-    archive = subprocess.run(["git", "-C", str(CHECKOUT), "archive", FORMER, "zkboot", "tests"], capture_output=True, check=False)
-    if archive.returncode:
-        pytest.skip(f"SKIPPED, NOT PROVED: this checkout does not have the commit {FORMER}")
-    subprocess.run(["tar", "-x", "-C", str(tmp_path)], input=archive.stdout, check=True)
-    return tmp_path
-
-
 def unknown_in(former: Path) -> dict[str, dict[str, None]]:
     """Return what leaves out the lab's settings that this older zkboot does not have."""
     keys = (former / "zkboot/settings_keys.py").read_text()
@@ -37,10 +25,10 @@ def unknown_in(former: Path) -> dict[str, dict[str, None]]:
     return {table: {key: None for key in values if f" {key}: " not in keys} for table, values in lab.items()}
 
 
-def test_an_upgraded_member_restores_any_moment(former: Path) -> None:
-    command = ("/usr/bin/env", f"PYTHONPATH={former}", sys.executable, "-P", "-m", "tests.lab.node")
+def test_an_upgraded_member_restores_any_moment(tmp_path: Path) -> None:
+    command = unpack_former_node(FORMER, tmp_path)
     with Region() as region:
-        zk = region.group(3, command=command, settings=unknown_in(former))
+        zk = region.group(3, command=command, settings=unknown_in(tmp_path))
         zk.wait_serving(3)
         zk.plan = zk.plan._replace(command=ZKBOOT_COMMAND)
         zk.new_launch_template_version({"backup": {"stream": "on"}})
