@@ -165,9 +165,8 @@ def _check_adoption_readiness(options: Namespace) -> int:
             f"AWS was not checked: when the stack exists, write {', '.join(placeholders)} and aws.group into {loaded.path}"
         )
     try:
-        settings = load_settings_with(
-            former_settings.format_as_overrides(settings_to_write), origin=""
-        )  # they are in no file yet
+        # Nobody has typed the values to add, and they are in no file yet.
+        settings = load_settings_with(former_settings.format_as_overrides(settings_to_write), origin="")
         if not obstacles:
             adoptions.dry_run_adoption(build_world(settings), settings, through)
     except ZkbootError as error:
