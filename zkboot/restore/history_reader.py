@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from math import inf
 from typing import NamedTuple
 
 from zkboot.backup.manifest import Manifest
@@ -105,31 +106,7 @@ def _read_history(
     depth = SubtreeDepth.ALL if include_descendants else SubtreeDepth.ZNODE_ONLY
     chain = covered.chain
     tree = _read_backup_or_advise(repository, cluster_id, chain.manifest, path, depth)
-    events = sorted(event for name, znode in tree.znodes.items() for event in _infer_events_from_stat(name, znode))
-    ephemeral_creations = _list_ephemeral_creations(tree.znodes)
-    for record in (
-        record
-        for block in chain.stream.read_blocks(chain.spans)
-        for record in block.find_records_containing(tree.relevant_byte_patterns)
-    ):
-        header = decode_header(record)
-        for change in _without_counting_children(header, tree.apply_transaction(record, "the stream")):
-            if change.kind in (CREATE, CREATE2) and change.owner:
-                ephemeral_creations.add((change.path, header.zxid))
-            size = len(change.data) if change.is_create or change.kind in SET_DATA_TYPES else None
-            # Earlier events tell what existed before a gap, and which znodes were ephemeral.
-            if covered.gaps or change.is_create or since.is_reached_at(header.zxid, header.time_ms / 1000):
-                events.append(
-                    ZnodeEvent(
-                        header.zxid,
-                        header.time_ms / 1000,
-                        _name_action(change),
-                        change.path,
-                        header.session,
-                        size,
-                        _name_cause(header),
-                    )
-                )
+    events, ephemeral_creations = _collect_needed_events(_replay_events(tree, chain), since, covered.gaps)
     last_seen_zxids: dict[str, int] = {}  # of the znodes that were deleted in a gap
     previous_zxid = chain.manifest.last
     for backup in covered.backups_of_gaps:
@@ -167,6 +144,47 @@ def _read_history(
         ),
         ephemeral_versions=frozenset(version for version in versions if _find_creation(events, version) in ephemeral_creations),
     )
+
+
+def _replay_events(tree: Subtree, chain: RestoreChain) -> Iterator[tuple[ZnodeEvent, bool]]:
+    """Yield the events that the backup's tree shows, and then the stream's, each with whether it creates an ephemeral znode."""
+    for event in sorted(event for name, znode in tree.znodes.items() for event in _infer_events_from_stat(name, znode)):
+        yield event, event.action == "created" and tree.znodes[event.path].kind == "ephemeral"
+    for block in chain.stream.read_blocks(chain.spans):
+        for record in block.find_records_containing(tree.relevant_byte_patterns):
+            header = decode_header(record)
+            for change in _without_counting_children(header, tree.apply_transaction(record, "the stream")):
+                size = len(change.data) if change.is_create or change.kind in SET_DATA_TYPES else None
+                action, cause = _name_action(change), _name_cause(header)
+                event = ZnodeEvent(header.zxid, header.time_ms / 1000, action, change.path, header.session, size, cause)
+                yield event, change.kind in (CREATE, CREATE2) and bool(change.owner)
+
+
+def _collect_needed_events(
+    replayed: Iterable[tuple[ZnodeEvent, bool]], since: RestorePoint, gaps: Sequence[StreamGap]
+) -> tuple[list[ZnodeEvent], set[tuple[str, int]]]:
+    """Return the events that the history needs, and the path and zxid of each creation of an ephemeral znode among them.
+
+    The time before `since` and before the first gap only has to tell which znodes exist, and which of them are ephemeral. So one
+    event stands for each znode of that time, and nothing is kept of a znode that has come and gone.
+    """
+    first_gap_start = min((gap.after_zxid for gap in gaps), default=inf)
+    existing: dict[str, ZnodeEvent] = {}
+    events: list[ZnodeEvent] = []
+    followed_paths: set[str] = set()  # their later events are needed too, even if a leader's clock dates them before `since`
+    ephemeral_creations: set[tuple[str, int]] = set()
+    for event, creates_ephemeral in replayed:
+        if creates_ephemeral:
+            ephemeral_creations.add((event.path, event.zxid))
+        if since.is_reached_at(event.zxid, event.timestamp) or event.zxid > first_gap_start or event.path in followed_paths:
+            events.append(event)
+            followed_paths.add(event.path)
+        elif event.action == "deleted":
+            if forgotten := existing.pop(event.path, None):
+                ephemeral_creations.discard((forgotten.path, forgotten.zxid))
+        elif event.action == "created" or event.path not in existing:
+            existing[event.path] = event
+    return [*existing.values(), *events], ephemeral_creations
 
 
 def _list_ephemeral_creations(znodes: Mapping[str, Znode]) -> set[tuple[str, int]]:
