@@ -1,4 +1,4 @@
-"""CloudWatch in the protocol of Terraform's provider: Smithy RPC v2 in CBOR. moto does not know it, so moto gets a query instead.
+"""CloudWatch in the protocol of Terraform's provider: Smithy RPC v2 in CBOR. The lab's IAM and moto get a query instead.
 
 The protocol: https://smithy.io/2.0/additional-specs/protocols/smithy-rpc-v2.html (POST /service/SERVICE/operation/OPERATION).
 """
@@ -35,7 +35,7 @@ def forward_as_query(environ: dict[str, Any], body: bytes, carry_out: Callable[[
     form = QuerySerializer().serialize_to_request(cbor2.loads(body) if body else {}, operation)["body"]
     encoded = urlencode(form).encode()
     query_environ = {
-        **environ,
+        **{name: value for name, value in environ.items() if name not in ("HTTP_SMITHY_PROTOCOL", "HTTP_ACCEPT")},
         "PATH_INFO": "/",
         "RAW_URI": "/",
         "REQUEST_URI": "/",
