@@ -19,7 +19,7 @@ def patch_moto_policy_simulation() -> Iterator[None]:
 
     def simulated(response: Any) -> ActionResult:
         name = response._get_param("PolicySourceArn").rpartition("/")[2]
-        users = {user.name: user for user in iam_backends[ACCOUNT][PARTITION].list_users("/", None, None)}
+        users = {user.name: user for user in iam_backends[ACCOUNT][PARTITION].list_users("/")}
         if name in users:
             key = users[name].access_keys[0].access_key_id
             policies = tuple(IAMUserAccessKey(ACCOUNT, PARTITION, key, {}).collect_policies())
