@@ -15,7 +15,7 @@ from tests.lab.sample_cycle import RECORD
 from zkboot.aws import operator_mode
 from zkboot.aws.cloudwatch_logs import LogGroup, StoredLogEvent
 from zkboot.errors import EXIT_USAGE, EXIT_WAITING, UnknownFact, UsageError
-from zkboot.model import GenerationState, RollingRestart
+from zkboot.model import Claim, GenerationState, RollingRestart
 from zkboot.remote import cluster_facts, cluster_warnings, console, member_selection, recovery_facts
 from zkboot.remote.fact_types import (
     ClusterFacts,
@@ -297,3 +297,13 @@ def test_a_failed_call_is_named_and_only_a_lasting_refusal_ends_a_strict_command
     with pytest.raises(UnknownFact) if ends_command else nullcontext(), best_effort():
         raise error
     assert best_effort.failures == ([] if ends_command else ["no answer"])
+
+
+def test_the_members_of_both_groups_count_as_inside() -> None:
+    def describe_group(name: str, instance_id: str) -> dict[str, Any]:
+        listed = {"InstanceId": instance_id, "AvailabilityZone": "a", "LifecycleState": "InService"}
+        return {"AutoScalingGroupName": name, "Instances": [listed]}
+
+    groups = [describe_group(RECORD.scope.group, "i-1"), describe_group(f"{RECORD.scope.group}-observers", "i-2")]
+    record = RECORD._replace(members={number: Claim(f"i-{number}", "", "a", 0.0) for number in (1, 2, 3)})
+    assert cluster_facts.find_claimants_outside_groups(groups, ClusterFacts("orders", NOW, 2, (), record)) == {"i-3"}

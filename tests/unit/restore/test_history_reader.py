@@ -13,7 +13,7 @@ from tests.unit.jute import Transaction, create, delete
 from zkboot.cli import history_output
 from zkboot.cli.command_hints import NO_REWRITING, HintRewriter
 from zkboot.restore import history_reader
-from zkboot.stream import segments
+from zkboot.stream import lineage_markers, segments
 from zkboot.zookeeper.file_formats.transactions import DELETE_CONTAINER
 
 BACKED_UP = (1 << 32) + 4
@@ -31,9 +31,9 @@ def history(tmp_path: Path) -> History:
     jute.write_log(tmp_path / "version-2", BACKED_UP - 3, *map(create, ("/shop", "/shop/a", "/shop/b", "/shop/c")))
     back_up_data_dir(bucket, tmp_path)
 
-    def read(*logged: Transaction, below: bool = False, hints: HintRewriter = NO_REWRITING) -> str:
-        key = segments.build_segment_key(STREAMS_PREFIX, IDENTITY, BACKED_UP, BACKED_UP + len(logged), 1)
-        bucket.put(key, segments.encode_segment(jute.pack_log_entries(BACKED_UP + 1, logged)))
+    def read(*logged: Transaction, below: bool = False, hints: HintRewriter = NO_REWRITING, first: int = BACKED_UP + 1) -> str:
+        key = segments.build_segment_key(STREAMS_PREFIX, IDENTITY, BACKED_UP, first + len(logged) - 1, 1)
+        bucket.put(key, segments.encode_segment(jute.pack_log_entries(first, logged)))
         found = history_reader.read_znode_history(make_repository(bucket), IDENTITY.cluster_id, "/shop", below)
         return history_output.format_history(found, below, hints)
 
@@ -100,6 +100,11 @@ def test_a_znode_in_the_place_of_an_ephemeral_one_is_restored(history: History) 
 @pytest.mark.parametrize("change", [jute.set_data("/shop/new", b"new"), delete("/shop/new")], ids=["changed", "deleted"])
 def test_nothing_is_offered_from_before_the_transaction_that_created_the_znode(history: History, change: Transaction) -> None:
     assert "--before" not in history(jute.multi(create("/shop/new"), change), below=True)
+
+
+def test_the_version_before_the_first_write_of_a_new_leader_is_offered(history: History) -> None:
+    text = history(jute.set_data("/shop", b"new"), first=0x200000001)
+    assert text.endswith("zkboot restore --path /shop --before 0x200000001")
 
 
 def test_a_clear_case_has_no_doubts(history: History) -> None:
@@ -186,3 +191,17 @@ def test_a_version_beside_a_gap_is_offered_if_a_backup_leads_to_it(
     tmp_path: Path, logged: list[Transaction], lost: set[int], backup_sizes: tuple[int, ...], zxid: str
 ) -> None:
     assert f"zkboot restore --path /shop --before {zxid}" in read_history_with_gaps(tmp_path, logged, lost, backup_sizes)
+
+
+def test_no_command_leads_to_the_data_that_an_import_has_replaced(tmp_path: Path) -> None:
+    """The replaced data ends right before the zxid with which the other ensemble changed its own /shop."""
+    bucket, start = MemoryBucket(), 1 << 32
+    write_snapshot(tmp_path / "version-2", start)
+    for generation, logged in enumerate(([CREATE, OTHER], [OTHER, CREATE, CHANGE]), 1):
+        jute.write_log(tmp_path / "version-2", start + 1, *logged)
+        back_up_data_dir(bucket, tmp_path, IDENTITY._replace(generation=generation))
+    imported = lineage_markers.LineageMarker(generation=2, zxid=start + 3)
+    bucket.put(lineage_markers.build_marker_key(STREAMS_PREFIX, IDENTITY.cluster_id, imported), b"")
+    found = history_reader.read_znode_history(make_repository(bucket), IDENTITY.cluster_id, "/shop", False)
+    text = history_output.format_history(found, below=False)
+    assert "No backup leads to /shop as it was" in text and "--before" not in text
