@@ -16,7 +16,7 @@ import pytest
 from tests.lab import faults, processes
 from tests.lab.aws import CLUSTER, AwsNode, make_aws_node, open_aws_node
 from tests.lab.servers import IDENTITY, Machine, open_machines, wait_for
-from tests.lab.settings import SMALL_JVM_FLAGS
+from tests.lab.settings import SMALL_JVM_FLAGS, zookeeper_home
 from tests.servers.backup.ensemble import PREFIX, BackgroundWriter, BackupNode, client, read_data_dir, write_identity_znode
 from zkboot import steps
 from zkboot.backup import age_file
@@ -88,7 +88,8 @@ def test_every_write_acknowledged_before_it_is_in_it(place: BackupNode, ensemble
         place.typed()
     manifest = place.newest()
     assert place.said[-1].startswith(f"verified {manifest.name} to its last record, 0x{manifest.last:x}")
-    assert manifest.had_quorum and manifest.zookeeper == "3.9.7" and not place.unfinished()
+    assert manifest.had_quorum and not place.unfinished()
+    assert (zookeeper_home() / f"lib/zookeeper-{manifest.zookeeper}.jar").exists()
 
     unpack(place.get(f"{manifest.name}.tar.gz"), tmp_path / "1/zookeeper/data")
     found = read_data_dir(tmp_path / "1/zookeeper/data")

@@ -24,6 +24,22 @@ NOT_A_SERVERS = re.compile(
 # Settings that only the server needs. The server gets the TLS settings through its certificates: tests/servers/tls.
 TOLD = {name for name in KEYS if name.startswith("zookeeper.")} | {"node.data_dir", "node.data_log_dir"}
 TOLD -= {"zookeeper.tls", "zookeeper.tls_names"}
+# A released configuration may have any other property, with any value. So only a property that harms the data may be added here.
+RESTRICTED_IN_RELEASES = """
+    4lw.commands.whitelist admin.serverAddress advancedFlowControlEnabled autopurge.purgeInterval autopurge.snapRetainCount
+    clientPort clientPortAddress closeSessionTxn.enabled connectionDecreaseRatio connectionDropDecrease connectionDropIncrease
+    connectionFreezeTime connectionMaxTokens connectionTokenFillCount connectionTokenFillTime dataDir datadir.autocreate
+    dataLogDir db.autocreate DigestAuthenticationProvider.digestAlg DigestAuthenticationProvider.enabled
+    DigestAuthenticationProvider.superDigest dynamicConfigFile electionAlg enforce.auth.enabled enforce.auth.scheme
+    follower.nodelay forceSync group.* initLimit jute.maxbuffer jute.maxbuffer.extrasize leader.nodelay leaderServes
+    maxClientCnxns maxCnxns maxConcurrentDiffSyncs maxConcurrentSnapSyncs maxSessionTimeout maxTimeToWaitForEpoch
+    minSessionTimeout observer.syncEnabled oraclePath outstandingHandshake.limit peerType quorumListenOnAllIPs
+    readonlymode.enabled reconfigEnabled requestStaleConnectionCheck requestStaleLatencyCheck requestThrottleDropStale
+    requestThrottleLimit requestThrottleStallTime server.* sessionRequireClientSASLAuth skipACL snapCount
+    snapshot.compression.method snapshot.trust.empty standaloneEnabled syncEnabled syncLimit test.allowDiscontinuousProposals
+    testingonly.initialZxid throttledOpWaitTime tickTime weight.* znode.container.checkIntervalMs
+    znode.container.maxNeverUsedIntervalMs znode.container.maxPerMinute zookeeper.server.realm
+"""
 
 
 def told(settings: Settings) -> tuple[object, ...]:
@@ -96,6 +112,16 @@ def refused(extra: dict[str, str], *flags: str, **zookeeper: str) -> str:
 def no_settings_elsewhere(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.delenv("ZKBOOT_CONFIG", raising=False)
     monkeypatch.setattr(loading, "DEFAULT_SETTINGS_PATH", str(tmp_path / "none.toml"))
+
+
+def test_a_property_that_releases_accept_still_reaches_the_server() -> None:
+    """A new setting must neither refuse nor override its property while the setting has its default."""
+    accepted = set(server_properties.list_known_properties()) - set(RESTRICTED_IN_RELEASES.split())
+    extra = {name.replace("*", "any"): "77" for name in accepted} | {"digest.enabled": "true"}
+    assert {name for name, value in extra.items() if refused({name: value})} == set(), 'see "Add a setting" in CONTRIBUTING.md'
+    text, _, _ = told(SETTINGS._replace(zookeeper=Zookeeper(extra=extra)))
+    written = [line for line in str(text).splitlines() if line.partition("=")[0] in extra]
+    assert sorted(written) == sorted(f"{name}={value}" for name, value in extra.items())
 
 
 @pytest.mark.parametrize(("name", "value", "says"), HARMFUL_PROPERTIES)
