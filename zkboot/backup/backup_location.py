@@ -4,9 +4,11 @@ Its text form is `s3://BUCKET/PREFIX/`. The cluster record adds the time, in Uni
 """
 
 import re
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import NamedTuple
 
-from zkboot.errors import UsageError
+from zkboot.errors import AccessDenied, UsageError
 from zkboot.settings import string_formats
 
 URL_PATTERN = re.compile(r"s3://(?P<bucket>[^/@]+)(?:@(?P<as_of>[0-9]{1,10}))?/(?P<prefix>.+)")
@@ -35,6 +37,18 @@ def parse_location(text: str) -> BackupLocation:
     ):
         raise UsageError(f"{text!r} is no place of backups", "write the bucket and the prefix, as in s3://BUCKET/backups/orders/")
     return BackupLocation(url_match["bucket"], url_match["prefix"], int(url_match["as_of"]) if url_match["as_of"] else None)
+
+
+@contextmanager
+def advise_on_refused_copy(copy_bucket: str, backup_prefix: str) -> Iterator[None]:
+    """Extend the advice of a refusal by the copy bucket. S3 does not tell another account which policy lacks the permission."""
+    try:
+        yield
+    except AccessDenied as denied:
+        if f"s3://{copy_bucket}/" not in denied.problem:
+            raise
+        advice = f"the copy bucket's own policy must admit the role for {backup_prefix} too (`writers` of terraform/copy)"
+        raise AccessDenied(denied.problem, f"{denied.next_step}; {advice}") from denied
 
 
 def stream_prefix_for(backup_prefix: str) -> str:

@@ -15,7 +15,7 @@ from threading import Event, Lock
 from typing import NamedTuple, Protocol
 
 from zkboot import files
-from zkboot.backup.backup_location import stream_prefix_for
+from zkboot.backup.backup_location import advise_on_refused_copy, stream_prefix_for
 from zkboot.backup.repository import BackupRepository
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.model import SERVING_MODES, ClusterIdentity, Mode
@@ -140,8 +140,9 @@ class LogShipper:
 
     def ship_committed(self, status: VoterStatus) -> bool:
         """Upload all committed transactions that the bucket lacks. Return False after a failure; the next call resumes there."""
+        backup = self._settings.backup
         try:
-            with files.os_errors_as_unknown_fact():
+            with files.os_errors_as_unknown_fact(), advise_on_refused_copy(backup.copy_bucket, backup.prefix):
                 self._upload_new_batches(status)
         except ZkbootError as error:
             if not self._failed_since:

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator
 
 from zkboot.backup import manifest as manifests
 from zkboot.backup import progress, tarball
+from zkboot.backup.backup_location import advise_on_refused_copy
 from zkboot.backup.catalogue import BackupEntry, Catalogue
 from zkboot.backup.gzip_stream import FAST_ZLIB
 from zkboot.backup.manifest import DIFFERS_SUFFIX, DRILLED_SUFFIX, MANIFEST_SUFFIX, TARBALL_SUFFIX, Manifest
@@ -141,10 +142,11 @@ def copy_backups_under_lease(
 def try_copy_missing_backups(
     primary: BackupRepository, copy_repository: BackupRepository, node: NodeFacts, held_lease: lease.Lease, log: LogCallback
 ) -> None:
-    failure_message = f"copying to {copy_repository.location.bucket} failed and is tried again later"
-    try_or_log(
-        failure_message, lambda: copy_missing_backups(primary, copy_repository, node.me.instance_id, held_lease.renew, log), log
-    )
+    def copy() -> None:
+        with advise_on_refused_copy(copy_repository.location.bucket, copy_repository.prefix):
+            copy_missing_backups(primary, copy_repository, node.me.instance_id, held_lease.renew, log)
+
+    try_or_log(f"copying to {copy_repository.location.bucket} failed and is tried again later", copy, log)
 
 
 def copy_missing_backups(
