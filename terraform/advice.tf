@@ -30,8 +30,13 @@ check "way_to_answer_a_halt" {
 
 check "pinned_image" {
   assert {
-    condition     = !var.advice || local.ami_filter.name == "image-id" || length(regexall("[*?]", module.objects.ami.name)) == 0
-    error_message = "The image is not pinned: after anybody has built a newer one, the next apply replaces all members. Set ami = { id = \"${data.aws_ami.this.id}\" }."
+    condition = !var.advice || local.ami_filter.name == "image-id" || length(regexall("[*?]", module.objects.ami.name)) == 0
+    error_message = join(" ", [
+      "The image is not pinned: after anybody has built a newer one, the next apply replaces all members.",
+      # A backup tool names its images after the instances, so they match zkboot-* too.
+      can(regex("-[0-9]{8}T[0-9]{6}Z-zookeeper-", data.aws_ami.this.name)) ? "Set ami = { id = \"${data.aws_ami.this.id}\" }." :
+      "The newest match, ${data.aws_ami.this.name}, is not named like an image of `make ami`. Before you apply, set ami.id to the id that `make ami` has printed.",
+    ])
   }
 }
 

@@ -32,7 +32,8 @@ resource "terraform_data" "cluster" {
       condition = self.triggers_replace == null
       error_message = join("", [
         "The cluster ${var.cluster} exists already in this account and region, but this Terraform state does not know it. Check the backend ",
-        "and the workspace, or choose another name for a new cluster. If the state is lost, follow docs/lost-terraform-state.md.",
+        "and the workspace, or choose another name for a new cluster. If you have renamed the module block, add a `moved` block. ",
+        "For that, and if the state is lost, follow docs/lost-terraform-state.md.",
       ])
     }
   }

@@ -43,6 +43,25 @@ class Wrong(NamedTuple):
     found: str = ""  # AWS's answer, if the wrong thing is there
 
 
+ONLY_THE_IMAGE_NEEDS_ADVICE = """
+advice          = true
+clients         = { cidrs = ["10.0.0.0/16"] }
+alarms          = { emails = ["ops@example.com"] }
+load_balancer   = true
+session_manager = true
+"""
+NEWEST_IMAGE = """
+override_data {
+  target = data.aws_ami.this
+  values = { id = "ami-0000000000000002", root_device_name = "/dev/xvda", name = "NAME" }
+}
+"""
+EXISTING_GROUP = """
+override_data {
+  target = data.aws_autoscaling_groups.same_name
+  values = { arns = ["arn:aws:autoscaling:eu-west-1:123456789012:autoScalingGroup:1:autoScalingGroupName/zkboot-orders"] }
+}
+"""
 OTHER_VPC = """
 override_data {
   target = data.aws_subnet.given[2]
@@ -233,6 +252,17 @@ WRONG = {
     ),
     "metrics-at-zookeepers-port": Wrong("prometheus = { port = 2180 }", "must not be ZooKeeper's own (2181, 3888, 2888)"),
     "a-section-that-is-no-object": Wrong("settings = { zoo = null, backup = 7 }", "zkboot does not know backup, zoo:"),
+    "a-renamed-module-block": Wrong("", "If you have renamed the module block, add a `moved` block", EXISTING_GROUP),
+    "an-unpinned-build": Wrong(
+        ONLY_THE_IMAGE_NEEDS_ADVICE,
+        'Set ami = { id = "ami-0000000000000002" }',
+        NEWEST_IMAGE.replace("NAME", "zkboot-x86_64-20261122T103102Z-zookeeper-3.9.7"),
+    ),
+    "an-unpinned-image-of-a-backup-tool": Wrong(
+        ONLY_THE_IMAGE_NEEDS_ADVICE,
+        "zkboot-orders-nightly, is not named like an image of `make ami`",
+        NEWEST_IMAGE.replace("NAME", "zkboot-orders-nightly"),
+    ),
     "given-up-too-early": Wrong(
         "launch_timeout = 900",
         "launch_timeout (900 s) must be longer than settings.timing.bootstrap_timeout (1800 s)",
