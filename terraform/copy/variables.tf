@@ -10,7 +10,7 @@ variable "name" {
 }
 
 variable "writers" {
-  description = "For each cluster name, the ARNs of the roles that may write to `backups/CLUSTER/`. The roles need not exist yet."
+  description = "For each cluster name, the ARNs of the roles that may write to `backups/CLUSTER/`. If a cluster sets `backup.prefix` to `backups/NAME/`, its key here and in `readers` is NAME. The roles need not exist yet."
   type        = map(set(string))
   nullable    = false
 

@@ -60,7 +60,7 @@ class StackRegion(Region):
         return group
 
     def _power_on(self, instance: Any, asg: Any) -> None:
-        instance.add_tag("zkboot:cluster", asg.name)
+        instance.add_tag("zkboot:cluster", asg.name.removeprefix("zkboot-"))
         super()._power_on(instance, asg)
 
     @contextmanager

@@ -36,6 +36,6 @@ def stack(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
 @pytest.fixture(scope="session")
 def planned(stack: Stack) -> dict[str, dict[str, Any]]:
     """The values of each planned resource by address, for the cluster `orders`."""
-    errors, resources = plan_cases(stack, "agreement", {"plan": (VARIABLES, "")}, "-verbose")["plan"]
+    errors, resources, _ = plan_cases(stack, "agreement", {"plan": (VARIABLES, "")}, "-verbose")["plan"]
     assert resources, errors
     return resources

@@ -42,7 +42,7 @@ def replace_only_member(zk: Group) -> None:
 
 
 def test_moved_backups_go_on_and_the_former_ones_stay_readable(stack: Stack) -> None:
-    errors, planned = plan_cases(stack, "withdrawals", {"moved": (MOVED_BACKUPS, "")}, "-verbose")["moved"]
+    errors, planned, _ = plan_cases(stack, "withdrawals", {"moved": (MOVED_BACKUPS, "")}, "-verbose")["moved"]
     assert planned, errors
     with laptop.open_stack_region() as region, laptop.ship_metrics_to_log_group(region) as journal:
         for bucket in ("elsewhere", "copies"):

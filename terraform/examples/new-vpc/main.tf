@@ -175,7 +175,7 @@ output "bucket" {
 }
 
 output "policies" {
-  description = "IAM policies for those who type `zkboot COMMAND --cluster`: `terraform output policies` prints them."
+  description = "IAM policies for those who type `zkboot COMMAND --cluster`: `terraform output -json policies | jq -r .operator` prints one of them."
   value       = module.zookeeper.policies
   sensitive   = true # no secret, but long
 }
