@@ -19,6 +19,7 @@ from moto.ec2.responses.elastic_block_store import ElasticBlockStore
 from moto.iam.access_control import PermissionResult
 from moto.iam.exceptions import NotFoundException
 from moto.iam.models import IAMBackend
+from moto.iam.responses import IamResponse
 from moto.route53 import models as route53
 from moto.s3.models import FakeBucket, FakeDeleteMarker
 from moto.s3.responses import S3Response
@@ -79,6 +80,10 @@ def apply_moto_corrections() -> Iterator[None]:
         except ValueError:
             raise NotFoundException(f"Role {role_name} is not in the instance profile {profile_name}") from None
 
+    def profile_tags(response: IamResponse) -> ActionResult:
+        profile = response.backend.get_instance_profile(response._get_param("InstanceProfileName"))
+        return ActionResult({"Tags": profile.tags, "IsTruncated": False})
+
     def default_key(response: ElasticBlockStore) -> ActionResult:
         return ActionResult({"KmsKeyId": response.ec2_backend.default_kms_key_id or "alias/aws/ebs"})
 
@@ -90,6 +95,7 @@ def apply_moto_corrections() -> Iterator[None]:
     replaced: list[tuple[Any, str, Any]] = [
         (ElasticBlockStore, "get_ebs_default_kms_key_id", default_key),
         (ServiceQuotasResponse, "get_aws_default_service_quota", default_quota),
+        (IamResponse, "list_instance_profile_tags", profile_tags),
         (IAMBackend, "remove_role_from_instance_profile", removed),
         (route53, "create_route53_zone_id", lambda **given: f"Z{zone_id(**given)}"),  # as in AWS
         (LifecycleHook, "__init__", without_target),

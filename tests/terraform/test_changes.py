@@ -67,6 +67,22 @@ def test_an_upgrade_destroys_nothing_also_with_all_changes_at_once(stack: Stack,
         assert account.destroys(*PLAN) == []
 
 
+@pytest.mark.slow
+def test_the_shipped_policies_allow_a_new_tag_with_an_empty_value(stack: Stack, tmp_path: Path) -> None:
+    """After such a change, the provider reads each resource's tags back, for some with a call that it makes at no other time."""
+    with_topic = {MODULE: 'alarms = { emails = ["ops@example.com"] }'}
+    with open_account(tmp_path, "terraform", stack) as account:
+        account.use_module()
+        account.edit(OWN_ZONE, with_topic)
+        account.destroys(*APPLY)
+        account.edit(OWN_ZONE, with_topic, {PROVIDER: 'default_tags { tags = { Reviewed = "" } }'})
+        assert account.destroys(*APPLY) == []
+        resources = json.loads(account.output("state", "pull"))["resources"]
+        states = [(one["type"], each["attributes"]) for one in resources for each in one["instances"]]
+        assert {kind for kind, state in states if "tags_all" in state and "Reviewed" not in state["tags_all"]} == set()
+        assert {tag["Key"]: tag["Value"] for tag in group(account)["Tags"]}["Reviewed"] == ""
+
+
 @pytest.mark.long
 def test_a_load_balancer_with_chosen_addresses_stays_through_all_changes(stack: Stack, tmp_path: Path) -> None:
     addresses = "{ for subnet in aws_subnet.this : subnet.availability_zone => cidrhost(subnet.cidr_block, 10) }"
