@@ -1,37 +1,58 @@
 """An emulation of Auto Scaling, which moto lacks.
 
-It steers moto's own groups and instances, so that every API gives the same answers.
-The rules come from the EC2 Auto Scaling User Guide, if the guide states them:
-- Launch: the instance is Pending, with a launch hook Pending:Wait and, once all hooks are completed, Pending:Proceed, then
-  InService. It is launched in the zone with the fewest instances, at an address that no instance had before. A scenario can ask
-  for another with `reused`. Of several such zones it takes the first by name; a refresh takes one with an old instance, unless
-  a scenario sets `refresh_ignores_zones`.
-- Rebalancing (the process AZRebalance): if one zone has two instances more than another, one more instance is launched. Once it
-  is in service, the group scales in. A refresh goes first.
-- Termination: the instance is Terminating, with a termination hook Terminating:Wait and Terminating:Proceed. Then it is shut
-  down. It leaves the group once EC2 says `terminated`. A terminating instance no longer counts, so its replacement starts at
-  once.
-- A hook waits for its heartbeat timeout. Each heartbeat starts the timeout again, for at most 100 timeouts or 48 hours, whichever
-  is less. Then the hook's default result counts. ABANDON at a launch terminates the instance, with the termination hook
-  unless `termination_hook_after_abandon` is false. ABANDON at a termination only skips the other hooks.
-- Health is checked only for instances in service ("Health checks for instances in an Auto Scaling group"). An instance that
-  dies in Pending:Wait counts as capacity until its hook ends. The grace period is taken to be over. A data volume is not checked.
-- If an instance in service is stopped or terminated, fails EC2's status checks, or was set unhealthy, Auto Scaling terminates
-  and replaces it. The termination hook also waits for an instance that is already terminated, in vain.
-- Instances that fail the status checks are all called unhealthy, but are replaced one at a time: the next one only when the
-  successor is in service. With `marks_late`, the next one is also called unhealthy only then. A stop and a start repair the host.
-- The stop or the termination of an instance in `hanging` ends only if the call has `Force` ("Troubleshoot Amazon EC2 instance
-  stop issues" in the EC2 User Guide).
-- Scale-in: Auto Scaling chooses the zone with the most instances, and in this zone an instance by the group's termination
-  policies. With one launch template, AWS's default policy picks the oldest instance closest to its billing hour. Protected
-  instances are never picked.
-- A deleted hook no longer waits. The result is ABANDON for launching instances and CONTINUE for terminating instances.
-- A group that cannot launch reports this in its activities and retries after `launch_retry_seconds`. AWS takes about a minute.
-- With a load balancer, a terminating instance is drained before its hook begins, and a refresh lets each new instance warm up.
+It steers moto's own groups and instances, so that every API gives the same answers. Each rule names its source, or is called a
+guess. A title in quotes is a page or a section of the EC2 Auto Scaling User Guide (the edition of April 2023), and "API" is the
+API reference. docs/testing.md says what zkboot does if a guess is wrong. tests.lab.refresh has the rules of instance refreshes.
+
+Launch
+- An instance is Pending, with a launch hook Pending:Wait and Pending:Proceed, and then InService ("Amazon EC2 Auto Scaling
+  instance lifecycle"). Guess: all missing instances are launched at once, the hook waits before the machine boots, and the other
+  two states take no time.
+- It is launched in the zone with the fewest instances ("Instance distribution"). Guess: of several such zones it takes the first
+  by name, and an address that no instance had before. A scenario can ask for another address with `reused`.
+- A group that cannot launch reports this in its activities (API: DescribeScalingActivities). Guess: it retries after
+  `launch_retry_seconds`. AWS also tries another zone ("Instance distribution"), which the lab does only for `lost_zones`.
+- Unlike AWS, the lab calls each launch Successful at once. AWS calls an abandoned one Cancelled (API: DescribeScalingActivities).
 - A group with a mixed instances policy also launches spot instances (tests.lab.spot).
+- The group shows a new launch template at once, and each instance keeps its own (API: UpdateAutoScalingGroup, Instance).
+
+Termination
+- An instance is Terminating while a load balancer drains it, and with a termination hook then Terminating:Wait and
+  Terminating:Proceed ("How lifecycle hooks work"). Guess: it leaves the group once EC2 says `terminated`.
+- A terminating instance no longer counts, so its replacement starts at once ("Unhealthy instance replacement"). For a healthy
+  instance, that is a guess.
+- Scale-in chooses the zone with the most instances, and there an unprotected instance by the group's termination policies ("Work
+  with Amazon EC2 Auto Scaling termination policies"). In place of AWS's default policy, the lab takes the oldest instance.
+  Guess: all surplus instances go at once. Guess: an instance in Pending:Wait can be chosen, and its termination hook runs.
+- The process AZRebalance launches one more instance, and scales in once that is in service ("Rebalancing activities").
+  Guess: it begins if one zone has two instances more than another, and a refresh goes first.
+- The stop or the termination of an instance in `hanging` ends only if the call has `Force` (EC2's API: StopInstances,
+  TerminateInstances).
+
+Hooks
+- A hook waits for its heartbeat timeout, which each heartbeat starts again ("How lifecycle hooks work"). It waits at most 100
+  timeouts or 48 hours, whichever is less. Then its default result counts (API: LifecycleHook).
+- ABANDON at a launch terminates the instance. At a termination it only skips the other hooks ("Add lifecycle hooks").
+- Guess: the termination hook runs after an abandoned launch, because "Lifecycle hook availability" names no such exception.
+  `termination_hook_after_abandon = False` gives the opposite, and so does ZKBOOT_LAB_ABANDON_SKIPS_HOOK=1 in the environment.
+- Guess: the termination hook also waits, in vain, for an instance that is already terminated.
+- A deleted hook ends with ABANDON for launching instances, and with CONTINUE for terminating ones (API: DeleteLifecycleHook).
+- The instance's metadata names the state that it is heading for, InService or Terminated ("Retrieve the target lifecycle state
+  through instance metadata"). Guess: the value is there at boot, and changes as soon as any termination begins, also that of an
+  abandoned launch.
+
+Health
+- Auto Scaling replaces an instance in service that is stopped or terminated, fails EC2's status checks, or was set unhealthy
+  ("Health checks for Auto Scaling instances"). The lab takes the grace period to be over, and checks no data volume.
+- The checks begin when an instance is in service ("How lifecycle hooks work"). Guess: an instance that dies in Pending:Wait
+  therefore counts as capacity until its hook ends.
+- Instances that fail the status checks are replaced one at a time, the next one only when the successor is in service ("How
+  Amazon EC2 Auto Scaling minimizes downtime"). Guess: all are called unhealthy at once; `marks_late` gives the opposite.
+  Guess: a stop and a start repair the host, also during the termination hook.
 """
 
 import math
+import os
 import threading
 import time
 import uuid
@@ -50,6 +71,7 @@ from tests.lab.spot import purchase_options
 
 LAUNCHING = "autoscaling:EC2_INSTANCE_LAUNCHING"
 TERMINATING = "autoscaling:EC2_INSTANCE_TERMINATING"
+ABANDON_SKIPS_HOOK_VARIABLE = "ZKBOOT_LAB_ABANDON_SKIPS_HOOK"  # with 1, an abandoned launch skips the termination hook
 MAX_HEARTBEAT_TIMEOUTS = 100  # the limit of one wait, even if more heartbeats come
 MAX_HOOK_WAIT_SECONDS = 172800  # seconds
 POLL_INTERVAL_SECONDS = 0.2  # seconds between looks at deadlines and at the instances' health
@@ -95,7 +117,7 @@ class AutoScaling:
         self.launch_retry_seconds = 1.0  # seconds after a launch that failed
         self.refresh_ignores_zones = False  # a refresh launches without regard to the instances that it will terminate
         self.marks_late = False
-        self.termination_hook_after_abandon = True
+        self.termination_hook_after_abandon = os.environ.get(ABANDON_SKIPS_HOOK_VARIABLE) != "1"
         self.hanging: set[str] = set()  # the instances whose stop or termination must be forced
         self.draining = 0.0  # seconds: the deregistration delay of a load balancer
         self.warm_up = 0.0  # seconds from a new instance's coming into service until a refresh goes on

@@ -1,13 +1,20 @@
-"""Instance refreshes, which moto lacks, as far as the stack needs them.
+"""Instance refreshes, which moto lacks, as far as the stack needs them. Sources are named as in tests.lab.autoscaling.
 
-The rules are those of the EC2 Auto Scaling User Guide, "How an instance refresh works in an Auto Scaling group".
-The refresh is rolling, with a minimum healthy percentage of 100. A new instance is launched first, one at a time (110 % of up to
-ten instances is one more). Once the new instance is in service, Auto Scaling terminates an instance with another version of the
-launch template: the oldest in the zone with the most instances. Instances of the wanted version are skipped. At a checkpoint,
-nothing is replaced during the delay. A cancelled refresh launches no more instances. By default it ends only when no instance is
-being launched or terminated ("CancelInstanceRefresh" in the API reference).
-The guide does not say in which zone a new instance is launched. With `refresh_ignores_zones`, the launch does not know which
-instance will go: three instances in three zones then end in two zones, until rebalancing replaces one more.
+- With the stack's healthy percentages of 100 and 110, an old instance is terminated only when a new one is in service and has
+  warmed up (API: RefreshPreferences). Guess: one new instance is launched at a time, without a wait for the last termination.
+- Instances of the wanted version are skipped, and nothing is replaced during a checkpoint's delay ("Replace Auto Scaling
+  instances based on an instance refresh").
+- The oldest outdated instance of the fullest zone goes first. AWS follows the group's termination policies instead ("Control
+  which Auto Scaling instances terminate during scale in").
+- Guess: a new instance is launched in a zone with an old one. With `refresh_ignores_zones`, the launch does not know which
+  instance will go: three instances in three zones then end in two zones, until rebalancing replaces one more.
+- Guess: a refresh waits for a launch hook without a limit, and replaces an abandoned launch. AWS fails a refresh that is stuck
+  for an hour, but names no hook among the causes ("Replace Auto Scaling instances based on an instance refresh").
+- One refresh runs at a time (API: StartInstanceRefresh). Its statuses are those of the API's InstanceRefresh. Guess: it is never
+  seen Pending, and is Successful as soon as the last old instance begins to terminate.
+- By default, a cancelled refresh is Cancelling until the launches and terminations under way have ended (API:
+  CancelInstanceRefresh). Guess: this includes their hooks, and also instances that the refresh has not launched or terminated.
+- Guess: if a cancelled refresh leaves one instance too many, the group scales in as usual. So an old member goes.
 """
 
 import time
