@@ -14,6 +14,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 from tests.tools.aws_check.ageing import PROMISED_GROWTH_SECONDS
 from tests.tools.aws_check.errors import CheckError
+from tests.tools.aws_check.group_watch import judge_cancellation, judge_scale_in, judge_termination_hook
 from tests.tools.aws_check.laptop import OPERATOR, VIEWER
 from tests.tools.aws_check.leftovers import Item
 from tests.tools.aws_check.scene import Scene
@@ -192,6 +193,18 @@ def growth(scene: Scene) -> tuple[str, bool | None]:
     return f"{scene.growth_seconds:.0f} s after the call", scene.growth_seconds <= PROMISED_GROWTH_SECONDS
 
 
+def termination_hook(scene: Scene) -> tuple[str, bool | None]:
+    return judge_termination_hook(scene.samples, scene.ended[0])
+
+
+def cancellation(scene: Scene) -> tuple[str, bool | None]:
+    return judge_cancellation(scene.samples, scene.ended[0])
+
+
+def scale_in(scene: Scene) -> tuple[str, bool | None]:
+    return judge_scale_in(scene.samples)
+
+
 NO_STATUS_CHECKS = "an emulated region has no status checks"
 
 
@@ -246,6 +259,13 @@ AT_THE_END = (
     Assumption("figures", "CloudWatch extracts the metrics from the journals.", figures),
 )
 AFTER = {  # the story of this name
+    "terminate": (
+        Assumption(
+            "hook-after-end",
+            "The termination hook also waits for an instance that EC2 has already terminated. zkboot works either way.",
+            termination_hook,
+        ),
+    ),
     "idle": (
         Assumption(
             "forgetting", "A security group forgets a connection that has been idle for its `TcpEstablishedTimeout`.", forgetting
@@ -253,6 +273,13 @@ AFTER = {  # the story of this name
     ),
     "disk": (
         Assumption("growth", "After `modify-volume`, the root file system grows within a minute, without a reboot.", growth),
+    ),
+    "shrink": (
+        Assumption(
+            "scale-in",
+            "A group that shrinks by two terminates both instances at once. zkboot works either way.",
+            scale_in,
+        ),
     ),
     "dead": (
         Assumption(
@@ -289,6 +316,18 @@ AFTER = {  # the story of this name
         Assumption("successor-first", "An instance refresh takes no member before its successor serves.", successor_first),
         Assumption("zones", "After an instance refresh, Auto Scaling spreads three members over three zones.", spread),
         Assumption("names", "After an instance refresh, a client's resolver finds the new members, and no others.", names),
+    ),
+    "back": (
+        Assumption(
+            "hook-after-abandon",
+            "The termination hook also runs after an abandoned launch. zkboot works either way.",
+            termination_hook,
+        ),
+        Assumption(
+            "cancellation",
+            "A cancelled instance refresh ends only after the canary's hooks. zkboot works either way.",
+            cancellation,
+        ),
     ),
     "halt": (Assumption("last-report-at-stop", "While EC2 stops a member, it sends its last report too.", last_reports),),
 }

@@ -88,6 +88,7 @@ def back(scene: Scene) -> None:
     new = [one for one in now if one not in old]
     expect(len(new) == 1 and len(now) == 4, "Auto Scaling has replaced a member although the first new instance is worse.")
     expect(f"the canary {new[0]} is bad" in said, f"`zkboot status --wait` does not name the canary:\n{said}")
+    scene.ended = new
     scene.stack.apply(extra={})
     scene.until_done(3, now)
 

@@ -26,6 +26,7 @@ HARMLESS = re.compile(
     | [a-z]{2} (?:-[a-z]+)+ -\d[a-z]?                                             # regions and zones
     | [a-z-]+ \. (?:service|mount|timer|path|socket)                              # units of systemd
     | (?:module\.[a-z]+\.)* (?:data\.)? (?:aws_|terraform_)\w+ \. [a-z_]+ (?:\[\d+)?  # resources of Terraform
+    | (?:Pending|Terminating) : (?:Wait|Proceed)                                  # lifecycle states
     | --[a-z-]+ | /dev/[a-z0-9]+ | 169\.254\.169\.\d+
     """,
     re.VERBOSE | re.ASCII,

@@ -15,6 +15,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 from tests.tools.aws_check import credentials
 from tests.tools.aws_check.errors import CheckError, CommandFailed
+from tests.tools.aws_check.group_watch import GroupSample
 from tests.tools.aws_check.laptop import VIEWER, Laptop
 from tests.tools.aws_check.shell import Shell
 from tests.tools.aws_check.stack import Stack
@@ -93,6 +94,7 @@ class Scene:
         self.laptop = Laptop(stack, outputs["roles"], session.client("sts"))
         self.fewest = 0  # in service at the same time, since the story began
         self.ended: list[str] = []  # the instances that a story has stopped or terminated last
+        self.samples: list[GroupSample] = []  # of the last story that was watched
         self.dead_hosts: DeadHosts | None = None
         self.idle_connection = ""  # what became of a connection without keep-alive probes: forgotten, kept or closed
         self.growth_seconds: float | None = None  # from ModifyVolume until the root file system was larger

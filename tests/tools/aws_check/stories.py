@@ -7,6 +7,7 @@ from typing import NamedTuple
 from tests.tools.aws_check import ageing, dead_hosts, operating
 from tests.tools.aws_check.client import PORT
 from tests.tools.aws_check.errors import CheckError
+from tests.tools.aws_check.group_watch import watch_group
 from tests.tools.aws_check.operating import back_up
 from tests.tools.aws_check.scene import BOOT, Instance, Scene, ids
 
@@ -28,6 +29,16 @@ class Story(NamedTuple):
     may_lose: bool = False
     prepare: Callable[[Scene], None] = nothing
     members: int = 3
+
+
+def watched(tell: Callable[[Scene], None]) -> Callable[[Scene], None]:
+    """Return the same story, which also leaves samples of the group in the scene."""
+
+    def tell_and_watch(scene: Scene) -> None:
+        with watch_group(scene.autoscaling, scene.group_name) as scene.samples:
+            tell(scene)
+
+    return tell_and_watch
 
 
 def kill(scene: Scene) -> None:
@@ -105,18 +116,20 @@ def end(scene: Scene, instances: list[Instance]) -> None:
 
 STORIES = (
     Story("kill", "the leader is killed", 1, kill),
-    Story("terminate", "an instance is terminated and replaced", 4, terminate),
+    Story("terminate", "an instance is terminated and replaced", 4, watched(terminate)),
     Story("idle", "the leader is terminated after six idle minutes", 12, ageing.lose_leader, prepare=ageing.let_connections_idle),
     Story("disk", "an operator enlarges a root volume", 2, ageing.enlarge_root_volume),
     Story("early", "a successor is terminated while it boots", 6, early),
     Story("grow", "the group goes from 3 to 5", 4, partial(operating.scale, size=5), members=5),
-    Story("shrink", "the group goes from 5 to 3", 4, partial(operating.scale, size=3), members=5),
+    Story("shrink", "the group goes from 5 to 3", 4, watched(partial(operating.scale, size=3)), members=5),
     Story("reboot", "2 of 3 are rebooted at once", 3, reboot),
     Story("dead", "2 of 3 hosts die, and an operator brings one back", 22, dead_hosts.bring_one_back, members=5),
     Story("majority", "2 of 3 are terminated at once", 6, majority, may_lose=True),
     Story("restore", "all are terminated, and the data come back from the bucket", 7, restore, True, back_up),
     Story("change", "a changed setting replaces all members, one by one", 18, operating.change, members=4),
-    Story("back", "a bad setting stops at the first instance, and the next apply goes back", 15, operating.back, members=5),
+    Story(
+        "back", "a bad setting stops at the first instance, and the next apply goes back", 15, watched(operating.back), members=5
+    ),
     Story("look", "an operator finds who fills the tree", 1, operating.look, prepare=back_up),
     Story("znode", "a deleted znode is brought back", 1, operating.znode, prepare=back_up),
     Story("rewind", "all data goes back to an earlier moment", 4, operating.rewind, True, back_up),
