@@ -33,6 +33,7 @@ def test_other_data_are_found_and_only_while_they_differ(tmp_path: Path) -> None
         with client(one.address) as session:
             session.create("/price", b"12 euro")
             until(two, one, "the same data", lambda found: found.behind == 0 == found.mismatches)
+            until(two, one, "the same version", lambda found: found.leaders_version == found.version)
             two.kill()
             falsify_log_entry(two.data, b"12 euro")
             two.start()

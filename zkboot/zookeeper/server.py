@@ -79,20 +79,20 @@ class NodeServer:
     def compare_with_leader(self, address: str, leader_address: str) -> CanaryComparison:
         # A server that syncs with the leader during writes counts digest mismatches until it has these writes too. So only new
         # mismatches count here.
-        leader_stats = self.query_stats(frozenset({leader_address}))[leader_address]
+        leader_srvr = self._fetch_srvr(leader_address)
         mntr_before = self._fetch_mntr(address)
         self.read_configuration_and_identity(address)
-        member_stats = self.query_stats(frozenset({address}))[address]
-        leader_mntr = self._fetch_mntr(leader_address)
+        member_srvr = self._fetch_srvr(address)
         mntr_after = self._fetch_mntr(address)
-        if leader_stats is None or member_stats is None or not mntr_before or not mntr_after or not leader_mntr:
-            unresponsive = leader_address if leader_stats is None or not leader_mntr else address
+        leader_stats = four_letter_words.parse_srvr(leader_srvr)
+        if leader_stats.mode is Mode.NONE or not member_srvr or not mntr_before or not mntr_after:
+            unresponsive = leader_address if leader_stats.mode is Mode.NONE else address
             raise UnknownFact(f"{unresponsive} does not answer `srvr` and `mntr`")
         probe = self.probe_health(address)
         return CanaryComparison(
             version=mntr_after["zk_version"].partition("-")[0],
-            leaders_version=leader_mntr["zk_version"].partition("-")[0],
-            behind=member_stats.transactions_behind(leader_stats),
+            leaders_version=leader_srvr.partition("version: ")[2].partition("-")[0],
+            behind=four_letter_words.parse_srvr(member_srvr).transactions_behind(leader_stats),
             mismatches=digest_mismatch_count(mntr_after) - digest_mismatch_count(mntr_before) if probe and probe.differs else 0,
         )
 
@@ -144,6 +144,11 @@ class NodeServer:
             if (former_password := self._fetch_former_password()) is None:
                 raise
         return retry_with_password(former_password)
+
+    def _fetch_srvr(self, address: str) -> str:
+        """Return the server's answer to `srvr`; "" if the server does not answer."""
+        endpoint = (address, self._client_port)
+        return four_letter_words.send_word(b"srvr", [endpoint], self._settings.timing.ask_timeout)[endpoint] or ""
 
     def _fetch_mntr(self, address: str) -> Mapping[str, str]:
         """Return the server's parsed answer to `mntr`; {} if the server does not answer."""
