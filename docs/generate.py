@@ -65,7 +65,7 @@ def decision_table() -> str:
     lines += [f"- {link(rule.__name__, rule)}: {does}" for rule, does in COMMON_RULES.items()]
     lines += ["", HOUSEKEEPING, "", "| task | in which cycles | what is done |", "|---|---|---|"]
     lines += [
-        f"| {name} | {'all' if task.runs_when_unhealthy else 'only if the node is healthy'} | {task.description} |"
+        f"| {name} | {'all' if task.runs_when_unhealthy else 'only on a healthy node or a waiting canary'} | {task.description} |"
         for name, task in HOUSEKEEPING_TASKS.items()
     ]
     lines += ["", "If a disk is filling up, the quick check purges old snapshots and transaction logs before any cycle runs."]

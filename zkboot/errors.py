@@ -58,6 +58,10 @@ class AccessDenied(UnknownFact):
     """AWS refuses a call, because the role or the credentials lack a permission."""
 
 
+class NoSession(UnknownFact):
+    """A server runs, but has given no client session in time."""
+
+
 class StaleState(ZkbootError):
     """The state changed after the decision, for example a compare-and-set failed.
 

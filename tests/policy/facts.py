@@ -124,19 +124,16 @@ class Facts:
 
     @cached_property
     def is_canary(self) -> bool:
-        """Whether the group is launching this instance, all instances in service have another launch template, and another node
-        leads."""
+        """Whether the group is launching this instance, and all instances in service have another launch template.
+
+        If no instance is in service, the terminating ones count.
+        """
         everyone = self.group.instances if self.group else {}
         mine = everyone.get(self.me)
-        others = [i.template for i in everyone.values() if i.lifecycle == "InService"]
-        leads = self.quorum is not None and self.member is not None and self.quorum.leader == self.member.id
-        return (
-            bool(mine and others)
-            and mine is not None
-            and mine.lifecycle == "Pending:Wait"
-            and mine.template not in others
-            and not leads
-        )
+        others = [i.template for i in everyone.values() if i.lifecycle == "InService"] or [
+            i.template for i in everyone.values() if (i.state, i.lifecycle) == ("running", "Terminating:Wait")
+        ]
+        return bool(others) and mine is not None and mine.lifecycle == "Pending:Wait" and mine.template not in others
 
     @cached_property
     def canary_has_passed(self) -> bool:
@@ -146,17 +143,29 @@ class Facts:
             return False
         heap = found.heap
         too_small = heap is not None and isinstance(heap.member_bytes, float | int) and heap.own_bytes < heap.member_bytes
+        if self.seen.heap_hold:
+            too_small = heap is None or found.most_used_bytes is None or found.most_used_bytes > 0.6 * heap.own_bytes
         return found.behind == 0 and not too_small and held is not None and held.seconds > self.seen.limits.canary
 
     @cached_property
     def canary_is_unwanted(self) -> bool:
-        """Whether the canary of a created ensemble has no vote, and the group has a third launch template by now."""
+        """Whether this node is the canary of a created ensemble, and the group wants a third launch template or no instance."""
         everyone = self.group.instances.values() if self.group else ()
         known = [i.template for i in everyone if i.id == self.me or i.lifecycle == "InService"]
-        votes = self.member is not None and self.member.role is Role.PARTICIPANT
         created = self.record is not None and self.record.state is GenerationState.CREATED
-        wanted = self.group is None or self.group.template in ("", *known)
-        return self.is_canary and created and not votes and not wanted
+        wanted = self.group is None or (self.group.desired > 0 and self.group.template in ("", *known))
+        return self.is_canary and created and not wanted
+
+    @cached_property
+    def can_be_spared(self) -> bool:
+        """Whether this node has no vote, or the other voters are a quorum and, maybe with a spare, a majority of the target."""
+        assert self.quorum is not None
+        if self.place is None or self.place.role is Role.OBSERVER:
+            return True
+        stay = [v for v in self.quorum.configuration.voters if v != self.place and v not in self.terminated_voters]
+        serving = sum(v.id in self.quorum.serving for v in stay)
+        spare = bool(self.spares) and len(stay) < self.target and 2 * serving > len(stay) + 1
+        return 2 * serving > len(stay) and 2 * (serving + spare) > self.target
 
     @cached_property
     def running(self) -> bool:
@@ -358,7 +367,7 @@ class Facts:
         )
 
     def server_going(self, server: Server) -> bool:
-        return self.going(self.holder(server))
+        return self.going(self.holder(server)) or (self.canary_is_unwanted and self.holder(server) == self.me)
 
     @cached_property
     def registered(self) -> list[Instance]:

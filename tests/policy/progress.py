@@ -8,7 +8,9 @@ from zkboot.policy.terms import CONDITION_AWAITING_SECOND_JOINER, CONDITION_NO_Q
 
 
 def undisturbed(f: Facts) -> bool:
-    """Return whether there is no conflict and no operator command."""
+    """Return whether there is no conflict and no operator command, and this node is no canary that has to go now."""
+    if f.canary_is_unwanted and f.can_be_spared:
+        return False
     return not conflicting(f) and not (f.record is not None and f.record.intent is not None)
 
 
@@ -132,11 +134,11 @@ def a_serving_member_is_healthy_or_at_work(f: Facts, d: Decision) -> bool:
         return True
     if d.action is Action.WAIT:
         unproved = f.quorum is not None and not f.quorum.proved
-        tried = f.is_canary and not f.canary_has_passed
+        tried = f.is_canary and (f.canary_is_unwanted or not f.canary_has_passed)
         return (
             tried or (f.record is None and unproved) or (f.record is not None and f.record.state is not GenerationState.CREATED)
         )
-    working = (Action.PROVE_QUORUM, Action.SET_CREATED, Action.COMPLETE_LAUNCH_HOOK, Action.RECONFIGURE, Action.ABANDON_LAUNCH)
+    working = (Action.PROVE_QUORUM, Action.SET_CREATED, Action.COMPLETE_LAUNCH_HOOK, Action.RECONFIGURE)
     return d.action in (Action.HEALTHY, *working)
 
 
@@ -176,7 +178,7 @@ def leads_in_peace(f: Facts) -> bool:
     if f.member is None or f.quorum is None or f.record is None or f.group is None or not f.serving or not undisturbed(f):
         return False
     mine = f.group.instances.get(f.me)
-    launching = mine is not None and mine.lifecycle == "Pending:Wait"
+    launching = mine is not None and mine.lifecycle == "Pending:Wait" and (not f.is_canary or f.canary_has_passed)
     ready = f.record.state is GenerationState.CREATED and f.quorum.proved and not launching
     return ready and f.quorum.leader == f.member.id and f.seen.terminating is not True
 
@@ -291,8 +293,6 @@ def a_newcomer_comes_in(f: Facts, d: Decision) -> bool:
         return True
     if f.unknown.keys() & {"group", "reports", "disk"} or f.disk.state is DiskState.UNKNOWN or f.left_by_others is not None:
         return True
-    if f.canary_is_unwanted:
-        return d.action is Action.ABANDON_LAUNCH
     ready = f.running and f.claim is not None and f.disk_is_ours
     join = Action.REJOIN if f.promised_later else Action.JOIN
     if f.me in f.never_vote and f.may_ignore_observers:
@@ -369,9 +369,7 @@ def a_taken_member_leaves_when_it_can(f: Facts, d: Decision) -> bool:
     if f.place is None or f.place.role is Role.OBSERVER or f.group.desired == 0:
         return going
     stay = [v for v in f.quorum.configuration.voters if v != f.place and v not in f.terminated_voters]
-    serving = sum(v.id in f.quorum.serving for v in stay)
-    spare = bool(f.spares) and len(stay) < f.target and 2 * serving > len(stay) + 1
-    able = 2 * serving > len(stay) and 2 * (serving + spare) > f.target
+    able = f.can_be_spared
     voters = f.quorum.configuration.voters
     leads = f.serving and f.member is not None and f.quorum.leader == f.member.id
     whole = f.serving_voters == len(voters) and not f.terminated_voters
@@ -391,3 +389,11 @@ def who_leaves_takes_the_dead_along(f: Facts, d: Decision) -> bool:
     serving = sum(v.id in f.quorum.serving for v in stay)
     spare = bool(f.spares) and len(stay) < f.target and 2 * serving > len(stay) + 1
     return len(after) == len(stay) + spare and not any(f.server_terminated(v) for v in after)
+
+
+@invariant()
+def an_unwanted_canary_goes_when_it_can(f: Facts, d: Decision) -> bool:
+    """A canary whose group has a third launch template leaves as soon as it can be spared, and then gives its launch up."""
+    if not f.canary_is_unwanted or not f.can_be_spared or conflicting(f):
+        return True
+    return d.action is (Action.ABANDON_LAUNCH if f.place is None else Action.LEAVE)

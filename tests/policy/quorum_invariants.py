@@ -235,9 +235,11 @@ def an_observer_never_becomes_a_voter(f: Facts, d: Decision) -> bool:
 def only_a_taken_node_goes(f: Facts, d: Decision) -> bool:
     """A node leaves, or lets its termination continue, only while Auto Scaling is terminating its instance.
 
-    A node with a damaged disk may also leave to join again, and so may a voter of the observers' group.
+    A node with a damaged disk may also leave to join again, and so may a voter of the observers' group. An unwanted canary leaves
+    before it gives its launch up.
     """
-    return f.seen.terminating is True or (d.action is Action.LEAVE and (f.serves_from_memory or f.may_stop_voting))
+    may_leave = d.action is Action.LEAVE and (f.serves_from_memory or f.may_stop_voting or f.canary_is_unwanted)
+    return f.seen.terminating is True or may_leave
 
 
 @invariant(Action.LEAVE)
@@ -326,8 +328,8 @@ def healthy_is_created(f: Facts, d: Decision) -> bool:
 
 @invariant(Action.ABANDON_LAUNCH)
 def only_a_canary_without_a_vote_gives_its_launch_up(f: Facts, d: Decision) -> bool:
-    """The launch of an instance is ended only if it is a canary without a vote, and the group wants a third launch template."""
-    return f.canary_is_unwanted
+    """The launch of an instance is ended only if it is a canary and no member, and the group wants a third launch template."""
+    return f.canary_is_unwanted and f.place is None
 
 
 @invariant(Action.COMPLETE_LAUNCH_HOOK)

@@ -144,6 +144,9 @@ CANARIES: dict[str, tuple[CanaryComparison | None | Unknown, float | None]] = {
     "beside a new leader after long": (CanaryComparison("3.9.7", "3.9.7", None, 0), 100.0),
     "with too small a heap after long": (CanaryComparison("3.9.7", "3.9.7", 0, 0, HeapComparison(100, "i-2", 90, 400)), 100.0),
     "as full as the others after long": (CanaryComparison("3.9.7", "3.9.7", 0, 0, HeapComparison(100, "i-2", 90, 100)), 100.0),
+    "held, without metrics": (CanaryComparison("3.9.7", "3.9.7", 0, 0, HeapComparison(100, "i-2", 90, Unknown("503"))), 100.0),
+    "held, with all watches itself": (CanaryComparison("3.9.7", "3.9.7", 0, 0, HeapComparison(100, "i-2", 10), 90), 100.0),
+    "held, and all need little": (CanaryComparison("3.9.7", "3.9.7", 0, 0, HeapComparison(100, "i-2", 10), 10), 100.0),
     "of other data after long": (CanaryComparison("3.9.7", "3.9.7", 0, 1), 100.0),
     "unreadable after long": (Unknown("10.0.0.1:2181 gave no session within 10 s"), 100.0),
     "no longer wanted": (CanaryComparison("3.9.7", "3.9.7", 0, 0), 100.0),  # the group has a third launch template
@@ -611,4 +614,5 @@ def observe_among(s: Among) -> Observation:
         | ({CONDITION_CANARY_HEALTHY: ConditionAge(as_good, FOUND)} if as_good is not None else {})
         | silence_of(s.server),
         comparison=comparison,
+        heap_hold="its heap was too small" if s.canary.startswith("held") else "",
     )

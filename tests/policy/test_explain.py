@@ -31,7 +31,9 @@ def test_a_paused_node_only_reports_stops_or_ends_what_was_begun(sample: list[Ob
     allowed = {"wait", "halt", "healthy", "obey", "report", "withdraw", "stop", "prove", "set created", "let in", "abandon"}
     for seen in sample:
         paused = plan_cycle(seen._replace(pause_notice="paused"))
-        assert paused.action in allowed | ({"leave", "let go"} if seen.terminating is True else set()), seen
+        assert paused.action in allowed | (
+            {"leave", "let go"} if seen.terminating is True or paused.name == "superseded" else set()
+        ), seen
         assert (paused.hook_to_extend == "termination") == (
             seen.terminating is True and paused.action is not Action.COMPLETE_TERMINATION_HOOK
         ), seen
@@ -106,7 +108,7 @@ def test_a_stuck_leader_is_restarted_or_halts(sample: list[Observation]) -> None
     for seen in (one for one in sample if one.server.mode is Mode.LEADER and not (one.disk.data and one.disk.data.pending)):
         ages = {**seen.condition_ages, CONDITION_SERVER_STUCK: ConditionAge(100.0, 0.0)}
         reached.add(plan_cycle(seen._replace(health=ServerHealth(Symptom.STALLED), condition_ages=ages)).name)
-    assert {"stuck", "stuck_alone"} <= reached <= {"stuck", "stuck_alone", "conflict", "terminating"}
+    assert {"stuck", "stuck_alone"} <= reached <= {"stuck", "stuck_alone", "conflict", "terminating", "superseded"}
 
 
 def test_the_numbers_of_the_rows_keep_their_meaning() -> None:

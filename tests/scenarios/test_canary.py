@@ -5,21 +5,46 @@ import pytest
 from tests.lab.group import Group
 from tests.lab.machines import Machine
 from tests.lab.region import Region
-from tests.lab.scenario_helpers import assert_no_write_lost, newest_machine, replace_all_machines, wait_for_log_line
+from tests.lab.scenario_helpers import (
+    LONG_TIMEOUT_SECONDS,
+    assert_no_write_lost,
+    newest_machine,
+    read_cluster_record,
+    replace_all_machines,
+    wait_for_log_line,
+)
 from tests.tools.aws_check.operating import BAD
+
+NO_SESSIONS = {"zookeeper": {"extra": BAD}, "timing": {"client_timeout": 3, "canary": 60}}
+BOTH_RULES = pytest.mark.parametrize(
+    "runs_hook",
+    [pytest.param(True, id="termination hook"), pytest.param(False, id="no termination hook", marks=pytest.mark.long)],
+)
+
+
+def roll_back(zk: Group) -> None:
+    """Do what `terraform apply` does with the former setting, before it waits."""
+    zk.new_launch_template_version({})
+    zk.cancel_refresh()
+
+
+def wait_until_cancelled(zk: Group) -> None:
+    zk.wait_until(lambda: zk.last_refresh()["Status"] == "Cancelled", "the refresh has ended", LONG_TIMEOUT_SECONDS)
 
 
 def first_with_a_bad_setting(zk: Group) -> Machine:
     """Begin to replace all three machines, and return the first new one."""
-    zk.new_launch_template_version({"zookeeper": {"extra": BAD}, "timing": {"client_timeout": 3, "canary": 60}})
+    zk.new_launch_template_version(NO_SESSIONS)
     zk.refresh()
     zk.wait_until(lambda: len(zk.machines) == 4, "the first successor is launched")
     return newest_machine(zk)
 
 
 @pytest.mark.slow
-def test_a_bad_setting_stops_at_the_first_instance_and_the_former_setting_takes_it_back(region: Region) -> None:
-    zk = region.group(3)
+@BOTH_RULES
+def test_a_bad_setting_stops_at_the_first_instance_and_the_former_setting_takes_it_back(region: Region, runs_hook: bool) -> None:
+    region.autoscaling.termination_hook_after_abandon = runs_hook
+    zk = region.group(3, heartbeat_timeout=900)
     zk.wait_serving(3)
     old = zk.living
     with assert_no_write_lost(zk):
@@ -30,34 +55,48 @@ def test_a_bad_setting_stops_at_the_first_instance_and_the_former_setting_takes_
         assert "no other member is replaced" in canary.zkboot("status").stdout
         assert f"{canary.instance_id} is the first with a new image or setting" in old[0].zkboot("status").stdout
         assert zk.observers() == [canary] and region.lifecycle(canary) == "Pending:Wait"
-        # `terraform apply` with the former setting does the same.
-        zk.new_launch_template_version({})
-        zk.cancel_refresh()
-        zk.wait_until(lambda: zk.last_refresh()["Status"] == "Cancelled", "the refresh has ended")
+        roll_back(zk)
+        wait_until_cancelled(zk)
         assert canary.said("Auto Scaling terminates it")
-        assert zk.living == old
+        assert zk.living == old and len(zk.members()) == 3
 
 
-@pytest.mark.long
-def test_a_canary_without_zkboot_is_given_up_by_hand(region: Region) -> None:
-    """docs/operations.md has this command. A refresh that is cancelled without it would wait for the launch hook's end."""
-    zk = region.group(3)
-    zk.wait_serving(3)
-    old = zk.living
+@pytest.mark.slow
+@pytest.mark.timeout(900)
+@BOTH_RULES
+def test_canaries_that_vote_and_lead_without_sessions_leave_in_order(region: Region, runs_hook: bool) -> None:
+    region.autoscaling.termination_hook_after_abandon = runs_hook
+    zk = region.group(1, heartbeat_timeout=900)
+    zk.wait_serving(1)
+    (old,) = zk.living
+    zk.new_launch_template_version(NO_SESSIONS)
+    zk.scale(3)
+    zk.wait_until(
+        lambda: sum(bool(one.said("not as good as the others: .* gave no session")) for one in zk.living) == 2, "two fail"
+    )
+    canaries = [machine for machine in zk.living if machine is not old]
+    zk.refresh()
+    old.power_cut()
+    zk.wait_until(lambda: "leader" in zk.modes().values(), "a canary leads")
+    old.power_on()
+    zk.wait_until(lambda: zk.modes().get(old.instance_id) == "follower", "the old member follows")
     with assert_no_write_lost(zk):
-        canary = first_with_a_bad_setting(zk)
-        canary.freeze_zkboot()
-        zk.new_launch_template_version({})
-        zk.cancel_refresh()
-        assert zk.last_refresh()["Status"] == "Cancelling"
-        region.client("autoscaling").complete_lifecycle_action(
-            AutoScalingGroupName=zk.plan.name,
-            LifecycleHookName="zkboot-launch",
-            LifecycleActionResult="ABANDON",
-            InstanceId=canary.instance_id,
-        )
-        zk.wait_until(lambda: zk.last_refresh()["Status"] == "Cancelled", "the refresh has ended")
-        assert zk.living == old
+        roll_back(zk)
+        wait_until_cancelled(zk)
+    assert not set(canaries) & set(zk.living) and all(canary.said("leaves the configuration") for canary in canaries)
+    assert read_cluster_record(zk)["generation"] == 1
+
+
+@pytest.mark.slow
+def test_an_instance_without_s3_does_not_hold_its_termination_hook(region: Region) -> None:
+    zk = region.group(1, heartbeat_timeout=900)
+    zk.wait_serving(1)
+    with region.deny("s3:*"):
+        zk.scale(2)
+        zk.wait_until(lambda: len(zk.machines) == 2, "a second instance is launched")
+        wait_for_log_line(new := newest_machine(zk), "its configuration could not be read: .*AccessDenied", region)
+        region.autoscaling.complete(zk.plan.name, "zkboot-launch", new.instance_id, "ABANDON")
+        zk.wait_until(lambda: region.ec2_state(new) == "terminated", "it is terminated")
 
 
 @pytest.mark.long  # the stories of DNS and TLS replace all members too

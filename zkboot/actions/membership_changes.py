@@ -18,8 +18,8 @@ from zkboot.actions.state_writes import (
     report_membership_if_changed,
     require_record_unchanged,
 )
-from zkboot.errors import AccessDenied, StaleState, UnknownFact
-from zkboot.model import ClusterIdentity, Configuration, DiskState, Mode, ReplacementRequest
+from zkboot.errors import AccessDenied, NoSession, StaleState, UnknownFact
+from zkboot.model import Action, ClusterIdentity, Configuration, DiskState, Mode, ReplacementRequest
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.joining import must_quarantine_before_join
 from zkboot.policy.start_configuration import address_of_server, seed_only_configuration, with_self_as_observer
@@ -102,9 +102,25 @@ def request_reconfiguration(context: ActionContext, on_committed: Callable[[], N
         # A joining server has only now got the tree. As a member it may be elected, or as a spare get a vote first.
         context.world.disk.require_settings_keep_znodes()
     with step("reconfigure"):
-        return context.world.server.reconfigure(
-            choose_reconfiguration_address(context), read_super_password(context), change, on_committed
-        )
+        password = read_super_password(context)
+        *preferred_addresses, last_address = list_reconfiguration_addresses(context)
+        for address in preferred_addresses:
+            with suppress(NoSession):
+                return context.world.server.reconfigure(address, password, change, on_committed)
+        return context.world.server.reconfigure(last_address, password, change, on_committed)
+
+
+def list_reconfiguration_addresses(context: ActionContext) -> list[str]:
+    """Return the servers to try, until one of them gives a session.
+
+    Only a member on its way out tries more than one, because the password then crosses the network.
+    """
+    view, first = context.view, choose_reconfiguration_address(context)
+    assert view.quorum is not None
+    must_go = context.observation.terminating is True or view.is_superseded_canary(context.this_instance.instance_id)
+    if not must_go and context.decision.action is not Action.LEAVE:
+        return [first]
+    return [first, *(server.address for server in (*view.serving_voters, *view.promotable_spares) if server.address != first)]
 
 
 def choose_reconfiguration_address(context: ActionContext) -> str:
@@ -142,8 +158,10 @@ def complete_launch_hook(context: ActionContext) -> str:
 
 
 def abandon_launch_hook(context: ActionContext) -> str:
-    """Abandon the launch hook, so that Auto Scaling terminates this instance."""
+    """Stop the server, and abandon the launch hook, so that Auto Scaling terminates this instance."""
     hook = context.settings.aws.launch_hook
+    stop_server(context)  # so that another joining server does not take this one along into the ensemble
+    require_quorum_without_this_node(context)
     context.log(context.decision.reason)  # the instance may end before this cycle does
     with step("abandon"):
         abandoned = context.world.group.abandon_hook(hook)
@@ -183,7 +201,7 @@ def format_hook_not_waiting_hint(hook: str) -> str:
 
 
 def leave_ensemble(context: ActionContext) -> str:
-    """Leave the configuration and stop the server. The next cycle completes the termination hook."""
+    """Leave the configuration and stop the server. The next cycle ends the lifecycle hook, or joins again."""
     # A leader that has left keeps its clients waiting until its next tick. It would not even close zkboot's session
     # before that tick, so the leader's server is stopped as soon as the change is committed.
     new_configuration = request_reconfiguration(context, lambda: stop_server(context) if context.view.is_leader else None)

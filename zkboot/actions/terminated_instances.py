@@ -22,7 +22,7 @@ def complete_dead_termination_hooks(world: World, settings: Settings, view: Clus
     if not view.is_leader or view.group is None:
         return
     for instance in view.group.instances.values():
-        if (instance.state, instance.lifecycle) == ("terminated", "Terminating:Wait") and instance.id not in view.group.observers:
+        if (instance.state, instance.lifecycle) == ("terminated", "Terminating:Wait"):
             with step("forget"):
                 world.group.complete_hook(settings.aws.termination_hook, instance.id)
 

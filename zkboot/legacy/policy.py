@@ -2,7 +2,8 @@
 
 from collections.abc import Callable
 
-from zkboot.model import GenerationState, Observation, Report, Unknown
+from zkboot.legacy.arguments import overloaded
+from zkboot.model import Decision, GenerationState, Observation, Report, Unknown
 from zkboot.policy import table
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.row_helpers import condition_has_lasted
@@ -43,6 +44,14 @@ __all__ = [
     "Condition",
     "first_failed_condition_of_row",
 ]
+
+
+def _abandon_if_superseded(view: ClusterView) -> Decision | None:
+    row = table.ROWS_BY_NUMBER[30]
+    return row.then(view) if row.when(view) else None
+
+
+abandon_if_superseded = overloaded(_abandon_if_superseded, _with_parameter_w(_abandon_if_superseded))
 
 
 def not_created(w: ClusterView) -> bool:

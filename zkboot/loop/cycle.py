@@ -25,6 +25,7 @@ from zkboot.loop.unknown_facts import read_or_unknown
 from zkboot.model import Action, Decision, GenerationState, Observation, ReasonCode, Unknown
 from zkboot.model.cycle import append_choices
 from zkboot.node_protocols import ServerStats
+from zkboot.policy.canary import describe_heap_hold
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.common_rules import ACTIONS_ALLOWED_WITHOUT_AWS, decision_starts_server
 from zkboot.policy.data_loss import list_data_losses
@@ -201,6 +202,8 @@ def write_state_before_action(
         node_state.fields.pop("halted", None)
     record_server_health(node_state, view, decision)
     record_restart_for_lost_acls(node_state, view, decision)
+    if heap_hold := describe_heap_hold(view):
+        node_state.fields["heap_hold"] = heap_hold
     if decision.action is not Action.HEALTHY:
         node_state.fields["healthy"] = False
     if view.is_serving and view.quorum is not None:

@@ -75,6 +75,9 @@ def observe_cluster(world: World, settings: Settings, node_state: NodeState) -> 
     # Voters of an older configuration may be known only by their reports, which the previous cycle has read.
     instance_ids = recorded_ids | {me.instance_id, *node_state.fields.get("reporters", ())}
     group = read_or_unknown(lambda: world.group.describe_group(instance_ids))
+    # AWS does not say what the instance metadata shows after an abandoned launch, so the group's word counts too.
+    if isinstance(group, Group) and (own := group.instances.get(me.instance_id)) and own.lifecycle.startswith("Terminating"):
+        terminating = True
 
     # Terminated members are not queried: waiting for their answer would take a second in each cycle.
     dead_addresses = addresses_of_terminated_members(me, record, group)
@@ -136,6 +139,8 @@ def observe_cluster(world: World, settings: Settings, node_state: NodeState) -> 
         seconds_since_report=node_state.seconds_since("reported"),
         desired_tls_stage=desired_tls_stage(world, settings),
         asked_to_leave=world.asked_to_leave,
+        heap_hold=node_state.fields.get("heap_hold", ""),
+        may_have_served=bool(server_stats.get(me.address) or node_state.fields.keys() & {"created", "started"}),
     )
     if record is None:
         # The record is written before all other traces of a cluster. So traces count only if there is still no record afterwards.
@@ -163,10 +168,24 @@ def compare_canary(world: World, view: ClusterView) -> CanaryComparison:
     leader_address = next(s.address for s in view.quorum.configuration.servers if s.id == view.quorum.leader)
     comparison = world.server.compare_with_leader(view.observation.me.address, leader_address)
     heap = world.heaps.compare_with_fullest(canary.find_replaced_members(view))
-    if heap is None or not canary.would_fill_heap(heap):
-        return comparison._replace(heap=heap)
-    member_bytes = read_or_unknown(lambda: world.heaps.read_member_heap(heap, view.observation.date))
-    return comparison._replace(heap=heap._replace(member_bytes=member_bytes))
+    if heap is None:
+        return comparison
+    if canary.would_fill_heap(heap):
+        member_bytes = read_or_unknown(lambda: world.heaps.read_member_heap(heap, view.observation.date))
+        return comparison._replace(heap=heap._replace(member_bytes=member_bytes))
+    most_used_bytes = estimate_most_used_bytes(world, view) if view.observation.heap_hold else None
+    return comparison._replace(heap=heap, most_used_bytes=most_used_bytes)
+
+
+def estimate_most_used_bytes(world: World, view: ClusterView) -> float | None:
+    """Return the most heap that a member of this node's group needs, or None if one of them does not answer."""
+    estimates = []
+    for address, instance_id in canary.find_members_of_own_group(view).items():
+        heap = world.heaps.compare_with_fullest({address: instance_id})
+        if heap is None:
+            return None
+        estimates.append(heap.used_bytes)
+    return max(estimates, default=None)
 
 
 def read_record_or_unknown(world: World, settings: Settings) -> tuple[ClusterRecord | None | Unknown, str, float]:

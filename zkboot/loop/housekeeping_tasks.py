@@ -14,11 +14,11 @@ from zkboot.loop.dns_ownership import DNS_LEFT_ALONE_SUFFIX, ClusterPast, Disput
 from zkboot.loop.lifecycle_hooks import extend_hooks_of_dead_hosts
 from zkboot.loop.lost_acls import repair_lost_acls
 from zkboot.loop.node_state import NodeState
-from zkboot.model import Action
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.housekeeping import (
     TaskOutcome,
     decide_name_lending,
+    does_routine_housekeeping,
     quick_checks_may_follow,
     should_refresh_secrets,
     should_report_foreign_records,
@@ -129,7 +129,7 @@ def run_housekeeping(context: ActionContext, node_state: NodeState) -> Housekeep
     errors_to_raise: list[Exception] = []
     outcomes: dict[str, TaskOutcome] = {}
     for name, task in HOUSEKEEPING_TASKS.items():
-        if not task.runs_when_unhealthy and context.decision.action is not Action.HEALTHY:
+        if not task.runs_when_unhealthy and not does_routine_housekeeping(context.view, context.decision):
             continue
         if task.waits_for in failures:
             continue

@@ -9,7 +9,18 @@ from typing import Any, Literal, TypedDict, cast
 from zkboot.model import ClusterScope, ConditionAge, LocalNode, ProbeResult
 from zkboot.world import World
 
-KEYS_KEPT_ACROSS_BOOTS = ("me", "copied", "created", "let_in", "server_id", "address", "version", "went_back", "acl_restarts")
+KEYS_KEPT_ACROSS_BOOTS = (
+    "me",
+    "copied",
+    "created",
+    "let_in",
+    "server_id",
+    "address",
+    "version",
+    "went_back",
+    "acl_restarts",
+    "heap_hold",
+)
 TimestampKey = Literal[
     "audited", "deleted", "reported", "started", "stuck", "progressed", "out_of_memory", "dns_failed", "blocked"
 ]
@@ -33,6 +44,7 @@ class NodeStateFields(TypedDict, total=False):
     cures: int  # how often the server was restarted for a recent symptom
     tries: int  # the attempts to start the server since it last served
     acl_restarts: list[str]  # some of the znodes with unreadable ACLs for which the server was restarted as the leader
+    heap_hold: str  # why this canary's heap was last found too small; it counts only until the launch ends
     moved: int  # the bytes that the server had read and written at its last progress
 
     # For the metrics:

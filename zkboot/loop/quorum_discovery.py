@@ -1,5 +1,9 @@
 """This module finds the serving quorum: which addresses to query, which leader belongs to this cluster, and its members."""
 
+from functools import partial
+
+from zkboot.errors import NoSession
+from zkboot.loop.server_health import try_health_probe
 from zkboot.loop.unknown_facts import read_or_unknown
 from zkboot.model import (
     SERVING_MODES,
@@ -14,11 +18,12 @@ from zkboot.model import (
     Quorum,
     Unknown,
 )
-from zkboot.node_protocols import ServerStats
+from zkboot.node_protocols import ConfigurationAndIdentity, ServerStats
 from zkboot.policy.terms import majority_of
 from zkboot.policy.trust import leader_has_outdated_configuration, leader_is_of_our_generation
 from zkboot.world import World
 from zkboot.zookeeper.config.zoo_cfg import FOUR_LETTER_WHITELIST_LINE
+from zkboot.zxids import epoch_of
 
 
 def candidate_addresses(
@@ -88,7 +93,7 @@ def find_quorum(
         if address == stalled_address:
             quorum = quorum or Unknown(f"the leader at {address} commits nothing")
             continue
-        leader_state = read_or_unknown(lambda at=address: world.server.read_configuration_and_identity(at))  # type: ignore[misc]
+        leader_state = read_or_unknown(partial(read_leader_state, world, address, leader.epoch, server_stats))
         if isinstance(leader_state, Unknown):
             quorum = quorum or Unknown(
                 f"the leader at {address} answers, but its configuration could not be read: {leader_state.why}"
@@ -112,6 +117,26 @@ def find_quorum(
             if own_server is not None and own_server.address == me.address:
                 foreign = ForeignLeader(address, leader_state.identity.cluster_id)
     return quorum, foreign
+
+
+def read_leader_state(
+    world: World, leader_address: str, epoch: int, server_stats: dict[str, ServerStats | None]
+) -> ConfigurationAndIdentity:
+    """Read the leader's configuration and identity znode. Raises UnknownFact.
+
+    A leader with a bad setting may refuse all sessions, and still commit the writes of the other servers' clients. A server that
+    has just got a write committed in this leader's epoch then stands in for the leader. Otherwise no member could join or leave.
+    """
+    try:
+        return world.server.read_configuration_and_identity(leader_address)
+    except NoSession:
+        if try_health_probe(world, leader_address) is not None:
+            raise  # the leader refuses nobody, but is stuck or slow
+        for address, stats in sorted(server_stats.items()):
+            probe = try_health_probe(world, address) if stats and stats.mode in (Mode.FOLLOWER, Mode.OBSERVER) else None
+            if probe is not None and probe.seconds is not None and epoch_of(probe.zxid) == epoch:
+                return world.server.read_configuration_and_identity(address)
+        raise
 
 
 def build_quorum(

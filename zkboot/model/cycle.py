@@ -71,6 +71,8 @@ class Observation(NamedTuple):
     newer_backup_in_copy: BackupSummary | None | Unknown = None
     lost_acls: LostAcls | None | Unknown = None  # read only while this node's server has the tree of a serving quorum
     termination_timeout: float | Unknown = 0.0  # of the termination hook, in seconds; read only if a recovery awaits dead hosts
+    heap_hold: str = ""  # why an earlier cycle of this launch has found the canary's heap too small
+    may_have_served: bool = True  # a server answers at this node's address, or the node state knows of an earlier one
 
 
 class Action(StrEnum):

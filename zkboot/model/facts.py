@@ -164,6 +164,8 @@ class CanaryComparison(NamedTuple):
     behind: int | None  # transactions that the leader had before the read, and this server lacks; None after an election
     mismatches: int  # digest mismatches during the comparison, if its tree differs from the leader's; no decision uses them
     heap: HeapComparison | None = None  # None if no member has told its figures
+    # The most heap that any member of the group needs, new ones too. Read only for a held canary; None unless all have answered.
+    most_used_bytes: float | None = None
 
 
 class ForeignLeader(NamedTuple):

@@ -11,6 +11,7 @@ from zkboot.policy.table import COMMON_RULES, ROWS, ROWS_BY_NUMBER, Row, failed_
 from zkboot.policy.terms import (
     CONDITION_AWAITING_SECOND_JOINER,
     CONDITION_CANARY_HEALTHY,
+    CONDITION_CANARY_SUPERSEDED,
     CONDITION_LEFT_ENSEMBLE,
     CONDITION_NO_QUORUM,
     CONDITION_NO_QUORUM_SEEN,
@@ -70,6 +71,8 @@ def conditions_to_time(view: ClusterView) -> tuple[str, ...]:
     """
     if isinstance(view.observation.quorum, Unknown):
         reevaluated = (
+            CONDITION_CANARY_HEALTHY,
+            CONDITION_CANARY_SUPERSEDED,
             CONDITION_SERVER_STUCK,
             CONDITION_TREE_DIVERGED,
             CONDITION_ONLY_FAILING_MEMBER,
@@ -99,6 +102,10 @@ def _local_conditions(view: ClusterView) -> list[str]:
         names.append(CONDITION_LEFT_ENSEMBLE)
     if view.quorum is None:
         names.append(CONDITION_NO_QUORUM_SEEN)
+    if view.group is None:
+        names += _previous_conditions(view, CONDITION_CANARY_SUPERSEDED)
+    elif canary.is_superseded(view):
+        names.append(CONDITION_CANARY_SUPERSEDED)
     return names
 
 
@@ -107,7 +114,7 @@ def _conditions_with_quorum(view: ClusterView) -> list[str]:
         return [CONDITION_AWAITING_SECOND_JOINER]
     return (
         [CONDITION_CANARY_HEALTHY]
-        if canary.is_canary_under_comparison(view) and not canary.describe_canary_defect(view.observation.comparison)
+        if canary.is_canary_under_comparison(view) and not canary.describe_why_canary_fails(view)
         else []
     )
 

@@ -4,6 +4,7 @@ from collections.abc import Iterable
 from enum import Enum, auto
 
 from zkboot.model import Action, Decision, Observation, TlsStage, Unknown
+from zkboot.policy.canary import is_serving_canary
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.dns_names import ALWAYS_LISTED_NUMBERS, ALWAYS_PUBLISHED_NUMBERS, NameLending
 from zkboot.policy.terminating import members_to_publish_in_dns
@@ -13,6 +14,11 @@ class TaskOutcome(Enum):
     DONE = auto()
     FAILED = auto()
     POSTPONED = auto()  # the task must not do its work now, but may have to do it soon
+
+
+def does_routine_housekeeping(view: ClusterView, decision: Decision) -> bool:
+    """Whether this cycle runs all tasks. A canary does so while it waits, because it may vote or lead for days."""
+    return decision.action is Action.HEALTHY or (decision.action is Action.WAIT and is_serving_canary(view))
 
 
 def should_refresh_secrets(observation: Observation, decision: Decision, tls_stage: TlsStage) -> bool:

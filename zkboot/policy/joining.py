@@ -1,7 +1,6 @@
 """The decisions of a node that joins a serving quorum."""
 
 from zkboot.model import Action, Decision, Disk, DiskState, Reconfiguration, Role, Server, Unknown
-from zkboot.policy.canary import abandon_if_superseded
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.pending_reconfiguration import set_aside_obsolete_proposal
 from zkboot.policy.row_helpers import (
@@ -56,8 +55,6 @@ def decide_join_step(view: ClusterView) -> Decision:
         return wait_for_adoption(view, member)
     if view.observation.terminating is True:
         return make_decision(Action.WAIT, f"waiting: {termination_reason(view)}, so it does not join")
-    if (abandonment := abandon_if_superseded(view)) is not None:
-        return abandonment
     older_servers = members_unaware_of_observer_group(view) if view.is_in_observer_group else ()
     if older_servers:
         text = f"{view.describe_servers(older_servers)} may run an older zkboot, which could make this observer a voter"

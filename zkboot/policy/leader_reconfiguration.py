@@ -2,11 +2,10 @@
 
 from zkboot.model import Action, Decision, Quorum, Reconfiguration, Role, Server
 from zkboot.policy import connectivity
-from zkboot.policy.canary import describe_waiting_canary
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.row_helpers import as_voters, make_decision, termination_reason
 from zkboot.policy.server_health import find_quorum_critical_zone, find_spare_to_balance_zones, group_is_stable
-from zkboot.policy.terms import failure_tolerance, majority_of
+from zkboot.policy.terms import failure_tolerance, is_canary, majority_of
 
 
 def describe_delayed_termination(view: ClusterView) -> str:
@@ -14,6 +13,15 @@ def describe_delayed_termination(view: ClusterView) -> str:
     if view.observation.terminating is not True:
         return ""
     return f"; {termination_reason(view)}, which stays until the ensemble can do without it"
+
+
+def describe_waiting_canary(view: ClusterView) -> str:
+    """Return the suffix of a healthy member's message while another instance is the canary, or "" if there is no canary."""
+    if view.group is None:
+        return ""
+    canary_id = next((i for i in sorted(view.group.instances) if is_canary(view.group, i)), "")
+    status = "is the first with a new image or setting, and not in service yet"
+    return f"; {canary_id} {status}: `zkboot logs --instance {canary_id}` says why" if canary_id else ""
 
 
 def decide_next_reconfiguration(view: ClusterView) -> Decision:

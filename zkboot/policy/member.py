@@ -4,7 +4,11 @@ from zkboot.model import Action, ClusterRecord, Decision, DiskState, GenerationS
 from zkboot.policy import canary, connectivity
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.joining import describe_unknown_join_fact
-from zkboot.policy.leader_reconfiguration import decide_next_reconfiguration, describe_delayed_termination
+from zkboot.policy.leader_reconfiguration import (
+    decide_next_reconfiguration,
+    describe_delayed_termination,
+    describe_waiting_canary,
+)
 from zkboot.policy.pending_reconfiguration import set_aside_obsolete_proposal
 from zkboot.policy.row_helpers import (
     WITHDRAW_SHUTDOWN_REPORT_REASON,
@@ -82,8 +86,6 @@ def wait_or_restart(view: ClusterView) -> Decision:
     """Wait for this member's running server to serve. After the start timeout, restart the server or let it join again."""
     assert view.own_server_entry is not None
     disk = view.observation.disk
-    if (abandonment := canary.abandon_if_superseded(view)) is not None:
-        return abandonment
     if not server_start_has_timed_out(view):
         status = "leads by an outdated configuration" if view.leads_with_outdated_configuration else "runs but does not serve yet"
         return make_decision(Action.WAIT, f"waiting: server {view.own_server_entry.id} {status}")
@@ -174,22 +176,29 @@ def decide_routine_duty(view: ClusterView) -> Decision:
         if record.state is not GenerationState.CREATED:
             return mark_created_once_majority_serves(view, record)
         if is_waiting_in_launch_hook(view):
-            return (
-                canary.abandon_if_superseded(view)
-                or connectivity.wait_until_ports_are_reached(view)
-                or canary.wait_for_comparison(view)
-                or make_decision(
-                    Action.COMPLETE_LAUNCH_HOOK,
-                    f"server {own_entry.id} serves as a member: Auto Scaling may put this instance into service",
-                )
-            )
+            return complete_launch_or_wait(view)
         if view.is_leader:
             return decide_next_reconfiguration(view)
     voters = ", ".join(str(v.id) for v in view.quorum.configuration.voters)
-    notes = describe_delayed_termination(view) + canary.describe_waiting_canary(view)
+    notes = describe_delayed_termination(view) + describe_waiting_canary(view)
     return make_decision(
         Action.HEALTHY, f"healthy: server {own_entry.id} serves as {view.observation.server.mode}, voters {voters}{notes}"
     )
+
+
+def complete_launch_or_wait(view: ClusterView) -> Decision:
+    """Put this new member into service if nothing holds it. A canary can wait for days, so it reconfigures if it leads."""
+    wait = canary.wait_for_successor(view) or connectivity.wait_until_ports_are_reached(view) or canary.wait_for_comparison(view)
+    if wait is None:
+        return make_decision(
+            Action.COMPLETE_LAUNCH_HOOK,
+            f"server {view.own_server_id} serves as a member: Auto Scaling may put this instance into service",
+        )
+    if view.is_leader and canary.is_serving_canary(view):
+        leader_decision = decide_next_reconfiguration(view)
+        if leader_decision.action is Action.RECONFIGURE:
+            return leader_decision
+    return wait
 
 
 def mark_created_once_majority_serves(view: ClusterView, record: ClusterRecord) -> Decision:

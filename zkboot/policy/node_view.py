@@ -26,7 +26,9 @@ from zkboot.model import (
 from zkboot.policy.terms import (
     ACTIVE_LIFECYCLE_STATES,
     LIFECYCLE_STATES_OUTSIDE_CAPACITY,
+    is_canary,
     server_id_of,
+    template_is_superseded,
     unlisted_condition_name,
     voter_count_for_capacity,
 )
@@ -109,6 +111,14 @@ class NodeView:
     @cached_property
     def is_seed(self) -> bool:
         return self.record is not None and self.record.seed == self.observation.me.instance_id
+
+    @cached_property
+    def has_never_joined(self) -> bool:
+        """Whether this node has never had data or a vote. Its own disks show that, without S3 and without a leader."""
+        disk = self.observation.disk
+        is_unused = disk.state is DiskState.EMPTY and disk.identity is None and not disk.archives
+        has_had_server = self.observation.server.running or self.observation.may_have_served
+        return is_unused and not has_had_server and self.claimed_server_id is None and not self.is_seed
 
     @cached_property
     def claimed_server_id(self) -> int | None:
@@ -283,11 +293,27 @@ class NodeView:
         return instance_id is not None and self.instance_is_terminated(instance_id)
 
     def server_is_terminating(self, server: Server) -> bool:
-        """Whether that server's instance is terminating or terminated."""
+        """Whether that server's instance is terminating or terminated, or is a canary that is about to end its launch."""
         instance_id = self.instance_id_of(server)
         instance = self.group.instances.get(instance_id) if self.group and instance_id else None
         return instance is not None and (
-            instance.lifecycle.startswith("Terminating") or instance.state in ("shutting-down", "terminated")
+            instance.lifecycle.startswith("Terminating")
+            or instance.state in ("shutting-down", "terminated")
+            or self.is_superseded_canary(instance.id)
+        )
+
+    def is_superseded_canary(self, instance_id: str) -> bool:
+        """Whether that instance is a canary whose group wants another launch template, or no instance (`zkboot.policy.canary`).
+
+        A node knows only its own group's launch template, and only its own hold. A generation that begins needs every instance.
+        """
+        is_held = instance_id == self.observation.me.instance_id and bool(self.observation.heap_hold)
+        return (
+            self.group is not None
+            and is_canary(self.group, instance_id, is_held)
+            and (instance_id in self.observer_group_instances) == self.is_in_observer_group
+            and (self.record is None or self.record.state is GenerationState.CREATED)
+            and (self.group.desired == 0 or template_is_superseded(self.group, instance_id))
         )
 
     @cached_property

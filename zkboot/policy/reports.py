@@ -49,6 +49,8 @@ def due_report_state(view: ClusterView) -> ReportedState | None:
     observation = view.observation
     if observation.quorum is not None or isinstance(observation.reports, Unknown) or isinstance(observation.record, Unknown):
         return None
+    if observation.terminating is True and view.has_never_joined:
+        return None  # no node needs this report, and a bucket that refuses it would hold the termination up
     return next_report_state(observation, view, observation.seconds_since_report >= report_interval_seconds(view))
 
 

@@ -96,10 +96,16 @@ def needs_full_check_next(view: ClusterView) -> bool:
     lacks_members = view.quorum is not None and len(view.quorum.serving) < len(view.quorum.configuration.servers)
     return bool(
         (view.is_leader and (lacks_members or group_awaits_launch(view) or find_spare_to_balance_zones(view)))
-        or (view.is_leader and find_broken_links(view))
+        or (view.is_leader and (find_broken_links(view) or group_awaits_terminated_instance(view)))
         or view.observation.health.symptom
         or view.observation.health.symptom_restarts
     )
+
+
+def group_awaits_terminated_instance(view: ClusterView) -> bool:
+    """Whether a terminated instance still has its termination hook ahead. A rollback would wait for that hook's timeout."""
+    instances = view.group.instances.values() if view.group else ()
+    return any(i.state == "terminated" and i.lifecycle in ("Pending:Wait", "Terminating") for i in instances)
 
 
 def group_awaits_launch(view: ClusterView) -> bool:

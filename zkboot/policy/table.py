@@ -16,6 +16,7 @@ from typing import NamedTuple
 
 from zkboot.model import Decision, DiskState, GenerationState
 from zkboot.policy import (
+    canary,
     cluster_creation,
     common_rules,
     conflicts,
@@ -201,8 +202,24 @@ ROWS = name_rows(
         "termination continue.",
         "The ensemble must keep its quorum while instances are terminated. A terminating leader first makes other terminating "
         "voters observers, so that none of them is elected next. If the group is scaled to zero, the last members first make a "
-        "backup.",
+        "backup. If no instance is in service, the old members stay until a canary has passed.",
         terminating.decide_termination_step,
+    ),
+    superseded=Row(
+        30,
+        when(
+            (
+                "this node is a canary, and its group has got another launch template or is scaled to zero",
+                lambda view: canary.is_superseded(view),
+            ),
+            (
+                "this node is no member, or the ensemble keeps a quorum without it",
+                lambda view: canary.ensemble_can_do_without_canary(view),
+            ),
+        ),
+        "Leave the configuration, stop the server, and abandon the launch hook.",
+        "A rollback waits until this launch has ended. In service, the canary would take the place of a sound member.",
+        canary.leave_or_abandon_launch,
     ),
     stuck_alone=Row(
         29,

@@ -10,7 +10,14 @@ from zkboot.policy.row_helpers import (
     make_decision,
     termination_reason,
 )
-from zkboot.policy.terms import CONDITION_LEFT_ENSEMBLE, CONDITION_NO_QUORUM, CONDITION_WAITING, majority_of
+from zkboot.policy.terms import (
+    CONDITION_LEFT_ENSEMBLE,
+    CONDITION_NO_QUORUM,
+    CONDITION_WAITING,
+    instances_in_service,
+    is_canary,
+    majority_of,
+)
 
 
 def termination_may_continue(view: ClusterView) -> bool:
@@ -25,14 +32,24 @@ def termination_may_continue(view: ClusterView) -> bool:
         and view.group is not None
     ):
         own_entry = own_entry_even_if_unadopted(view)
-        return (
-            own_entry is None or own_entry.role is Role.OBSERVER or plan_removal_keeping_quorum(view) is not None or going_to_zero
-        )
+        if own_entry is None or going_to_zero:
+            return True
+        return plan_own_removal(view, own_entry) is not None and not would_leave_only_canaries(view)
     return (
         going_to_zero
         and view.observation.quorum is None
         and condition_has_lasted(view, CONDITION_NO_QUORUM, view.observation.limits.staleness)
     )
+
+
+def would_leave_only_canaries(view: ClusterView) -> bool:
+    """Whether no instance of the voters' group is in service, and a canary has yet to show that it can replace this member."""
+    assert view.group is not None
+    own = view.group.instances.get(view.observation.me.instance_id)
+    if own is None or view.is_in_observer_group or instances_in_service(view.group, own.id):
+        return False
+    successors = (i for i in view.group.instances.values() if i.id not in view.group.observers and i.template != own.template)
+    return any(is_canary(view.group, successor.id) for successor in successors)
 
 
 def quorum_survives_termination(view: ClusterView) -> bool:
@@ -218,7 +235,9 @@ def node_has_no_cluster_data(view: ClusterView) -> bool:
     Its server may run only as a joiner that never became a member.
     """
     disk = view.observation.disk
-    if disk.state is not DiskState.EMPTY or disk.seeded or disk.archives or isinstance(view.observation.quorum, Unknown):
+    if isinstance(view.observation.quorum, Unknown):
+        return view.has_never_joined
+    if disk.state is not DiskState.EMPTY or disk.seeded or disk.archives:
         return False
     return own_entry_even_if_unadopted(view) is None and (not view.observation.server.running or is_not_a_known_voter(view))
 

@@ -20,6 +20,7 @@ CONDITION_ONLY_FAILING_MEMBER = "only own server down"
 CONDITION_LEFT_ENSEMBLE = "own server has left"
 CONDITION_WAITING = "this node waits"
 CONDITION_CANARY_HEALTHY = "canary as good as the others"
+CONDITION_CANARY_SUPERSEDED = "canary superseded"
 
 SOURCE_ADOPTED = "adopt"  # the record's source for an ensemble that was built without zkboot
 SOURCE_ACCEPTED_DATA_LOSS = "accept-data-loss"  # the record's source after `create --accept-data-loss`
@@ -84,23 +85,53 @@ def election_rank(data: DiskData) -> tuple[int, int]:
     return data.current_epoch, data.zxid
 
 
+def instances_in_same_group(group: Group, instance_id: str) -> list[Instance]:
+    """Return the instances of that instance's group, the voters' or the observers'."""
+    return [i for i in group.instances.values() if (i.id in group.observers) == (instance_id in group.observers)]
+
+
 def instances_in_service(group: Group, instance_id: str) -> list[Instance]:
-    """Return the instances in service in that instance's group, the voters' or the observers'."""
-    same_group = (i for i in group.instances.values() if (i.id in group.observers) == (instance_id in group.observers))
-    return [i for i in same_group if i.lifecycle == "InService"]
+    return [i for i in instances_in_same_group(group, instance_id) if i.lifecycle == "InService"]
+
+
+def list_predecessors(group: Group, instance_id: str) -> list[Instance]:
+    """Return the instances in service whose launch template is not that instance's.
+
+    A group that shrinks may choose all of them for termination, and keep the new instances. They then count while they run.
+    """
+    instances = instances_in_service(group, instance_id) or [
+        i for i in instances_in_same_group(group, instance_id) if i.lifecycle.startswith("Terminating") and i.state == "running"
+    ]
+    return [i for i in instances if i.template != group.instances[instance_id].template]
 
 
 def launch_templates_in_service(group: Group, instance_id: str) -> frozenset[str]:
     return frozenset(i.template for i in instances_in_service(group, instance_id)) - {""}
 
 
-def is_canary(group: Group, instance_id: str) -> bool:
+def is_canary(group: Group, instance_id: str, is_held: bool = False) -> bool:
     """Whether that instance is the first with a new image or setting.
 
-    Its group is launching it, and no instance in service there has the same version of the launch template.
+    Its group is launching it, and no instance in service there has the same version of the launch template. An instance that is
+    held for its heap stays a canary as long as it has a predecessor.
     """
     instance = group.instances.get(instance_id)
     if instance is None or instance.lifecycle != "Pending:Wait" or not instance.template:
         return False
-    other_templates = launch_templates_in_service(group, instance_id)
-    return bool(other_templates) and instance.template not in other_templates
+    is_first = is_held or instance.template not in launch_templates_in_service(group, instance_id)
+    return is_first and any(predecessor.template for predecessor in list_predecessors(group, instance_id))
+
+
+def template_is_superseded(group: Group, instance_id: str) -> bool:
+    """Whether the group has got another launch template since it launched that instance.
+
+    An older version that is still in service does not count: a refresh with a desired configuration changes the group only at
+    its end.
+    """
+    template = group.instances[instance_id].template
+    if group.template in ("", template):
+        return False
+    template_id, _, version = template.partition(":")
+    wanted_id, _, wanted_version = group.template.partition(":")
+    is_newer = wanted_id == template_id and int(wanted_version) > int(version)
+    return is_newer or group.template not in launch_templates_in_service(group, instance_id)

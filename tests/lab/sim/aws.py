@@ -128,6 +128,9 @@ class Fleet:
         self.power_off: Callable[[Machine], None] = lambda machine: None  # for an operator's stop
         self.power_on: Callable[[Machine], None] = lambda machine: None  # for an operator's start
         self.outdated: set[str] = set()  # the instances that a rolling replacement replaces
+        self.is_cancelling = False  # a cancelled rolling replacement waits until each launch and termination has ended
+        self.termination_hook_after_abandon = True  # AWS does not document this, so schedules play both rules
+        self.launch_ends: Callable[[Machine, bool], None] = lambda machine, is_abandoned: None  # called before the effect
         self.lists_terminated_seconds = 120.0  # seconds for which EC2 still lists a terminated instance
         self.delay: Callable[[], float] = lambda: 0.0  # seconds until EC2 knows a new instance
         self.shuts_down: Callable[[], float] = lambda: 0.0  # seconds of a shutdown until EC2 says `terminated`
@@ -171,8 +174,16 @@ class Fleet:
         elif outdated:
             if self._count_in_service() > self.desired:
                 self._open_termination_hook(outdated[0])
-        elif len(counted) > self.desired:
+        elif len(counted) > self.desired + (self.is_cancelling and self._count_in_service() < len(counted)):
             self._open_termination_hook(self.choose(counted))
+        if self.is_cancelling and self._count_in_service() == len(self.in_group()):
+            self.is_cancelling = False
+
+    def start_refresh(self) -> None:
+        self.outdated = {m.id for m in self.in_group() if m.template != self.template}
+
+    def cancel_refresh(self) -> None:
+        self.outdated, self.is_cancelling = set(), True
 
     def _count_in_service(self) -> int:
         return sum(m.lifecycle == "InService" for m in self.machines.values())
@@ -261,6 +272,7 @@ class Fleet:
         """Complete that hook with CONTINUE, and return whether the hook was waiting."""
         machine = self.machines[me]
         if "launch" in hook and machine.lifecycle == "Pending:Wait":
+            self.launch_ends(machine, False)
             machine.lifecycle = "InService"
             return True
         if "terminate" in hook and machine.lifecycle == "Terminating:Wait":
@@ -273,9 +285,13 @@ class Fleet:
     def abandon(self, me: str) -> bool:
         """Complete the launch hook with ABANDON, and return whether the hook was waiting."""
         machine = self.machines[me]
-        waited = machine.lifecycle == "Pending:Wait"
-        if waited:
-            machine.lifecycle = "Terminating:Proceed"
-        if waited and machine.state != "terminated":
+        if machine.lifecycle != "Pending:Wait":
+            return False
+        self.launch_ends(machine, True)
+        if self.termination_hook_after_abandon:
+            machine.lifecycle, machine.heartbeat_at = "Terminating:Wait", self._now()
+            return True
+        machine.lifecycle = "Terminating:Proceed"
+        if machine.state != "terminated":
             self.terminate(machine)
-        return waited
+        return True

@@ -18,7 +18,7 @@ from tests.lab.sim.files import Files, NodeDisk
 from tests.lab.sim.ports import NodePorts
 from tests.lab.sim.tls import NodeTls
 from zkboot import model
-from zkboot.errors import StaleState, UnknownFact
+from zkboot.errors import NoSession, StaleState, UnknownFact
 from zkboot.loop import quick_check
 from zkboot.loop.cycle import CycleResult
 from zkboot.loop.node_state import NodeStateFields, merge_closed_ports
@@ -314,13 +314,20 @@ class NodeLink:
             raise UnknownFact(f"{address}:2181 does not serve")
         return process
 
+    def _open_session(self, address: str) -> Process:
+        process = self._serving(address)
+        leader = self._sim.ensemble.leader_of(process) if address in self._sim.refusing_sessions else None
+        if leader is not None and any(server.address == address for server in leader.committed.servers):
+            raise NoSession(f"{address}:2181 gave no session within 15 s, although it says that it serves")
+        return process
+
     def set_quorum_tcp_timeouts(self) -> None:
         """Do nothing: the simulation has no connections."""
 
     def probe_health(self, address: str) -> model.ProbeResult | None:
         """Run a health probe. The simulated logs leave out the probe's transactions."""
         self.node.point("pulse")
-        process, ensemble = self._serving(address), self._sim.ensemble
+        process, ensemble = self._open_session(address), self._sim.ensemble
         leader = ensemble.leader_of(process)
         works = leader is not None and ensemble.can_acknowledge(leader) and process.gray != "stuck"
         process.answered += works
@@ -333,7 +340,7 @@ class NodeLink:
 
     def read_configuration_and_identity(self, address: str) -> ConfigurationAndIdentity:
         self.node.point("view")
-        process = self._serving(address)
+        process = self._open_session(address)
         leader = self._sim.ensemble.leader_of(process)
         if leader is not None and (self._sim.ensemble.has_uncommitted_proposal(leader) or "stuck" in (leader.gray, process.gray)):
             raise UnknownFact(f"{address}:2181 gave no session within 15 s: it may be without a quorum")
@@ -351,7 +358,7 @@ class NodeLink:
         self, address: str, password: str, change: Reconfiguration, on_committed: Callable[[], None] = lambda: None
     ) -> Configuration:
         self.node.point("reconfigure request")
-        process = self._serving(address)
+        process = self._open_session(address)
         dies = any(s.address == self.node.address for s in change.joining) and self._sim.chance("dies joining")
         try:
             self._sim.ensemble.reconfigure(process, change, set(self._sim.ensemble.processes) if dies else ())

@@ -11,6 +11,7 @@ from zkboot.loop.fact_gathering import ObservedState
 from zkboot.loop.node_state import NodeState
 from zkboot.model import Action, Decision, DiskState
 from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.housekeeping import does_routine_housekeeping
 from zkboot.policy.port_reports import should_probe_ports
 from zkboot.settings.loading import Settings
 from zkboot.world import World
@@ -39,6 +40,7 @@ EFFECTS: dict[str, tuple[set[Action], set[Action]]] = {
             *STOP_ACTIONS,
             Action.RESTART,
             Action.LEAVE,
+            Action.ABANDON_LAUNCH,
             Action.COMPLETE_TERMINATION_HOOK,
             Action.RESEED,
             Action.RESTORE,
@@ -83,8 +85,8 @@ def deviations_from_plan(node: Node, cycle: CycleResult) -> Iterator[str]:
     expected = {effect: plan.action in always for effect, (always, maybe) in EFFECTS.items() if plan.action not in maybe}
     expected["heartbeat for a dead host"] = bool(plan.hosts_to_keep)
     expected["before mark over"] = plan.marks_disk_replaced
-    reports_ports = should_probe_ports(ClusterView(seen), plan)
-    if plan.report is not None or (plan.action in (Action.WAIT, Action.HALT) and not reports_ports):
+    may_report = should_probe_ports(ClusterView(seen), plan) or does_routine_housekeeping(ClusterView(seen), plan)
+    if plan.report is not None or (plan.action in (Action.WAIT, Action.HALT) and not may_report):
         expected[f"put control/c/reports/{node.id}.json"] = plan.report is not None
     if plan.hook_to_extend or plan.action in IDLE_ACTIONS:
         expected["heartbeat"] = bool(plan.hook_to_extend)

@@ -1,7 +1,8 @@
 """One random schedule.
 
 A group of some size meets faults for a while. Then comes a quiet time in which all nodes must recover by themselves.
-In some schedules, a standoff takes the place of the passing faults (`standoffs.py`).
+In some schedules, a standoff takes the place of the passing faults (`standoffs.py`), and in some a bad change and
+its rollback do (`bad_changes.py`).
 """
 
 import math
@@ -9,7 +10,7 @@ import random
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from tests.lab.sim import backups, standoffs, streams
+from tests.lab.sim import backups, bad_changes, standoffs, streams
 from tests.lab.sim.advice_judge import NOTICE_SECONDS
 from tests.lab.sim.engine import FaultOdds
 from tests.lab.sim.faults import Faults
@@ -73,6 +74,7 @@ PARTS = (
     "closed ports",
     "port probes",
     *standoffs.PARTS,
+    *bad_changes.PARTS,
 )
 
 
@@ -233,6 +235,9 @@ def run(seed: int, left_out: frozenset[str] = frozenset(), loss: str = "") -> Ou
     try:
         if has_standoff:
             standoffs.Standoff(sim, operator, seed, left_out).play()
+        elif bad_changes.is_drawn(seed) and bad_changes.BAD_CHANGE not in left_out:
+            operator.stop_obeying()
+            bad_changes.play(sim, seed, left_out)
         else:
             played.play()
             operator.meet_long_outage()

@@ -73,6 +73,7 @@ class Simulation(Scheduler):
         # Called after each cycle. A quick check that has passed has no result.
         self.cycle_ended: Callable[[Node, cycle.CycleResult | None], None] = lambda node, result: None
         self.islands: dict[str, int] = {}  # address -> island; only addresses on the same island reach each other
+        self.refusing_sessions: set[str] = set()  # the addresses whose servers give no session once they are members
         self.current: Node | None = None
         self.script: Callable[[Node, str], None] | None = None
         self.backups = Backups(self)

@@ -20,6 +20,7 @@ from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, assert_no_write_los
 from tests.lab.settings import LONG_TIMEOUTS, deep_merge
 
 WITHOUT_HEAP_FIELD = "093a4556"  # 0.17.0, whose metrics have only the used share of the heap
+FORMER_RELEASE = "48718eff"
 WATCHES = 110_000  # an estimated 31.5 MiB
 TOO_SMALL, ENOUGH, LARGE = "48m", "64m", "128m"
 pytestmark = pytest.mark.timeout(900)
@@ -87,7 +88,12 @@ def wait_in_service(zk: Group, canary: Machine) -> None:
 def test_a_too_small_heap_replaces_no_member_and_is_rolled_back() -> None:
     with watched_ensemble(LARGE) as zk, assert_no_write_lost(zk):
         old = zk.living
-        assert_held(zk, launch_canary(zk, TOO_SMALL))
+        assert_held(zk, canary := launch_canary(zk, TOO_SMALL))
+        with zk.region.deny("logs:FilterLogEvents", canary):
+            canary.reboot()
+            reads = zk.region.calls(canary)["logs:FilterLogEvents"]
+            zk.wait_until(lambda: zk.region.calls(canary)["logs:FilterLogEvents"] > reads + 5, "it is compared again and again")
+            assert "but the members need" in canary.zkboot("plan").stdout
         zk.new_launch_template_version(settings_with(LARGE))
         zk.cancel_refresh()
         zk.wait_until(lambda: zk.last_refresh()["Status"] == "Cancelled", "the refresh has ended")
@@ -111,8 +117,13 @@ def test_members_of_an_older_release_are_protected_and_an_operator_can_go_on(tmp
 @pytest.mark.long
 @pytest.mark.parametrize(
     ("former_release", "old_heap", "new_heap"),
-    [("", LARGE, ENOUGH), ("", TOO_SMALL, TOO_SMALL), (WITHOUT_HEAP_FIELD, TOO_SMALL, TOO_SMALL)],
-    ids=["a smaller heap suffices", "a full cluster is patched", "a full cluster is upgraded"],
+    [
+        ("", LARGE, ENOUGH),
+        ("", TOO_SMALL, TOO_SMALL),
+        (WITHOUT_HEAP_FIELD, TOO_SMALL, TOO_SMALL),
+        (FORMER_RELEASE, TOO_SMALL, TOO_SMALL),
+    ],
+    ids=["a smaller heap suffices", "a full cluster is patched", "a full cluster is upgraded", "also from the former release"],
 )
 def test_a_canary_passes(tmp_path: Path, former_release: str, old_heap: str, new_heap: str) -> None:
     with watched_ensemble(old_heap, unpack_former_node(former_release, tmp_path) if former_release else ZKBOOT_COMMAND) as zk:

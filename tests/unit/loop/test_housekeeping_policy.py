@@ -97,7 +97,9 @@ def test_a_bug_in_one_task_is_raised_after_the_other_tasks(monkeypatch: pytest.M
         "clean up": HousekeepingTask("", lambda _: done.append("clean up")),
     }
     monkeypatch.setattr(housekeeping_tasks, "HOUSEKEEPING_TASKS", tasks)
-    context: Any = SimpleNamespace(decision=Decision(1, Action.HEALTHY, ""), settings=Settings("orders", Aws("bucket")))
+    context: Any = SimpleNamespace(
+        view=None, decision=Decision(1, Action.HEALTHY, ""), settings=Settings("orders", Aws("bucket"))
+    )
     node_state: Any = None
     with pytest.raises(AttributeError, match="the first bug") as raised:
         housekeeping_tasks.run_housekeeping(context, node_state)

@@ -7,7 +7,7 @@ import pytest
 
 from zkboot.actions.membership_changes import abandon_launch_hook
 from zkboot.model import Action, Decision, Group, Instance
-from zkboot.policy.terms import is_canary
+from zkboot.policy.terms import is_canary, template_is_superseded
 
 OLD, NEW, OTHER = "lt-1:1", "lt-1:2", "lt-2:1"
 
@@ -42,6 +42,23 @@ def test_observers_are_compared_only_with_their_own_group() -> None:
     assert canaries(("InService", NEW), ("InService", OTHER), ("Pending:Wait", "lt-2:2"), observers=observers) == ["i-2"]
 
 
+@pytest.mark.parametrize(
+    ("wanted", "in_service", "is_superseded"),
+    [
+        pytest.param(NEW, OLD, False, id="the change stands"),
+        pytest.param("", OLD, False, id="the group's launch template is unknown"),
+        pytest.param(OLD, OLD, False, id="a refresh with a desired configuration"),
+        pytest.param("lt-1:3", OLD, True, id="a rollback"),
+        pytest.param("lt-1:10", "lt-1:10", True, id="an instance of the rollback is in service already"),
+        pytest.param(OTHER, OLD, True, id="another launch template"),
+    ],
+)
+def test_a_later_launch_template_supersedes_the_canary(wanted: str, in_service: str, is_superseded: bool) -> None:
+    member = Instance("i-0", "", "a", "running", "InService", in_service)
+    canary = Instance("i-1", "", "a", "running", "Pending:Wait", NEW)
+    assert template_is_superseded(Group(3, {"i-0": member, "i-1": canary}, True, 0.0, wanted), "i-1") is is_superseded
+
+
 @pytest.mark.parametrize("waits", (True, False))
 def test_one_that_is_given_up_says_why_before_it_ends(waits: bool) -> None:
     said = list[str]()
@@ -50,7 +67,8 @@ def test_one_that_is_given_up_says_why_before_it_ends(waits: bool) -> None:
         decision=Decision(6, Action.ABANDON_LAUNCH, "a third image"),
         log=said.append,
         settings=SimpleNamespace(aws=SimpleNamespace(launch_hook="launch")),
-        world=SimpleNamespace(group=group),
+        view=SimpleNamespace(quorum=None),
+        world=SimpleNamespace(group=group, server=SimpleNamespace(stop=lambda: said.append("the server stops"))),
     )
     assert ("correct aws.launch_hook" in abandon_launch_hook(cast(Any, context))) is not waits
-    assert said == ["a third image", "launch ends"]
+    assert said == ["the server stops", "a third image", "launch ends"]

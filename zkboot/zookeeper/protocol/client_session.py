@@ -17,7 +17,7 @@ from kazoo import exceptions
 from kazoo.security import make_acl, make_digest_acl
 
 from zkboot import versioned_json
-from zkboot.errors import StaleState, UnknownFact, ZkbootError
+from zkboot.errors import NoSession, StaleState, UnknownFact, ZkbootError
 from zkboot.model import SERVING_MODES, ClusterIdentity, Configuration, Reconfiguration
 from zkboot.node_protocols import ConfigurationAndIdentity
 from zkboot.policy.conflicts import describe_copied_identity
@@ -54,12 +54,12 @@ class Session:
         self._timeout = timeout
 
     def connect(self) -> None:
-        """Wait until the session is established. Raises UnknownFact if the server gives no session in time."""
+        """Wait until the session is established. Raises NoSession if the server gives no session in time."""
         connected = self.client.start_async()
         while not connected.wait(self._next_wait_seconds()):
             if not self._next_wait_seconds():
                 endpoint = f"{self._address}:{self._port}"
-                raise UnknownFact(f"{endpoint} gave no session within {self._timeout:g} s{self._explain_missing_session()}")
+                raise NoSession(f"{endpoint} gave no session within {self._timeout:g} s{self._explain_missing_session()}")
             self._require_server_running()
 
     def reset_deadline(self) -> None:

@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager
 from typing import Any, TypeVar
 
-from zkboot.errors import StaleState, UnknownFact
+from zkboot.errors import NoSession, StaleState, UnknownFact
 from zkboot.model import ClusterIdentity, Configuration, Reconfiguration
 from zkboot.node_protocols import ConfigurationAndIdentity
 from zkboot.zookeeper.protocol.client_session import (
@@ -71,6 +71,8 @@ def reconfigure_ensemble(
             if current_config.version != change.version and is_change_applied(change, current_config):
                 on_committed()  # before the session is closed, because a former leader answers the close only at its next tick
                 return current_config
+    except NoSession:
+        raise  # nothing was requested
     except UnknownFact as error:
         failure = failure or error
         current_config = read_configuration_and_identity(address, port, timeout, tls, lambda: password).configuration
