@@ -39,7 +39,7 @@ Hooks
 - A deleted hook ends with ABANDON for launching instances, and with CONTINUE for terminating ones (API: DeleteLifecycleHook).
 - The instance's metadata names the state that it is heading for, InService or Terminated ("Retrieve the target lifecycle state
   through instance metadata"). Guess: the value is there at boot, and changes as soon as any termination begins, also that of an
-  abandoned launch.
+  abandoned launch. `stale_metadata` gives the opposite.
 
 Health
 - Auto Scaling replaces an instance in service that is stopped or terminated, fails EC2's status checks, or was set unhealthy
@@ -118,6 +118,7 @@ class AutoScaling:
         self.refresh_ignores_zones = False  # a refresh launches without regard to the instances that it will terminate
         self.marks_late = False
         self.termination_hook_after_abandon = os.environ.get(ABANDON_SKIPS_HOOK_VARIABLE) != "1"
+        self.stale_metadata: set[str] = set()  # the instances whose metadata does not show their termination
         self.hanging: set[str] = set()  # the instances whose stop or termination must be forced
         self.draining = 0.0  # seconds: the deregistration delay of a load balancer
         self.warm_up = 0.0  # seconds from a new instance's coming into service until a refresh goes on

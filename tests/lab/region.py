@@ -508,7 +508,8 @@ class MetadataSource:
         state = self.controller.state_of(self.instance.id)
         if state is None:
             return ""
-        return "Terminated" if state.lifecycle_state.startswith("Terminating") else "InService"
+        is_current = self.instance.id not in self.controller.stale_metadata
+        return "Terminated" if is_current and state.lifecycle_state.startswith("Terminating") else "InService"
 
     def _assume(self) -> dict[str, str]:
         arn = f"arn:{PARTITION}:iam::{ACCOUNT}:role/{self.role}"
