@@ -12,7 +12,7 @@ import shlex
 
 from cryptography import x509
 from cryptography.exceptions import UnsupportedAlgorithm
-from cryptography.hazmat.primitives.asymmetric import dsa, ec, rsa
+from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, ExtensionOID, NameOID
 
 from zkboot.errors import UsageError
@@ -81,7 +81,8 @@ def _find_ca_problem(ca: x509.Certificate, cluster: str, now: float) -> str:
         return f"has a subject that begins with O={cluster}, which only zkboot may sign"
     if isinstance(key, ec.EllipticCurvePublicKey) and key.curve.name not in JAVA_SUPPORTED_CURVES:
         return f"has a key on the curve {key.curve.name}, and Java knows only P-256, P-384 and P-521"
-    if isinstance(key, rsa.RSAPublicKey | dsa.DSAPublicKey) and key.key_size < MIN_KEY_BITS:
+    # This means RSA and DSA. The package cryptography warns whenever a class of DSA is named.
+    if not isinstance(key, ec.EllipticCurvePublicKey) and hasattr(key, "key_size") and key.key_size < MIN_KEY_BITS:
         return f"has a key of {key.key_size} bits, and Java needs {MIN_KEY_BITS}"
     if any(CLIENT_AUTH_USAGES.isdisjoint(usage) for usage in usages):
         return "may not sign for clients: its extended key usage lacks clientAuth"
