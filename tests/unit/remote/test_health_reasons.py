@@ -77,7 +77,7 @@ def test_failed_chores_and_news_of_certificates_warn(name: str, fails: bool, mon
     monkeypatch.setattr(
         housekeeping_tasks, "HOUSEKEEPING_TASKS", {name: housekeeping_tasks.HOUSEKEEPING_TASKS[name]._replace(run=do)}
     )
-    context = SimpleNamespace(decision=Decision(6, Action.HEALTHY, ""), settings=Settings("demo", Aws("bucket")))
+    context = SimpleNamespace(view=None, decision=Decision(6, Action.HEALTHY, ""), settings=Settings("demo", Aws("bucket")))
     assert housekeeping_tasks.run_housekeeping(cast(Any, context), cast(Any, None)).warns == (
         fails or name in ("renew the certificate", "repair lost ACLs")
     )
