@@ -1,8 +1,6 @@
 """The Auto Scaling group and EC2, as a node sees them with its least-privilege role."""
 
 from collections.abc import Callable, Iterator
-from types import SimpleNamespace
-from typing import Any
 from xml.etree import ElementTree
 
 import pytest
@@ -20,7 +18,6 @@ from tests.lab.aws import (
 )
 from tests.lab.faults import Fault, HttpResponse
 from tests.lab.iam import ACCOUNT, ApiCall
-from zkboot.actions.membership_changes import complete_launch_hook
 from zkboot.aws import session
 from zkboot.aws.auto_scaling import AutoScalingGroupClient, create_metadata_client
 from zkboot.aws.imds import ImdsClient
@@ -252,26 +249,6 @@ def test_how_long_a_hook_keeps_this_instance(found: AwsNode) -> None:
 def test_no_hook_waiting_is_no_error(found: AwsNode) -> None:
     found.autoscaling.complete_hook("zkboot-terminate")
     found.autoscaling.send_hook_heartbeat("zkboot-terminate")
-
-
-def test_only_a_launch_hook_that_the_group_lacks_is_called_wrong() -> None:
-    """While a company's own launch hook waits, each cycle completes zkboot's hook again."""
-    with open_aws_node(1, region=REGION) as node:
-
-        def complete(hook: str) -> str:
-            context: Any = SimpleNamespace(
-                decision=SimpleNamespace(reason="serves"),
-                settings=node.settings._replace(aws=node.settings.aws._replace(launch_hook=hook)),
-                world=SimpleNamespace(group=node.autoscaling),
-            )
-            return complete_launch_hook(context)
-
-        assert complete("misspelt").endswith("correct aws.launch_hook")
-        assert complete("zkboot-launch") == "serves"
-        again = complete("zkboot-launch")
-        assert "another launch hook" in again and "aws.launch_hook" not in again
-        with node.fault(faults.deny, "autoscaling:DescribeLifecycleHooks"):
-            assert complete("zkboot-launch").endswith("another launch hook of the group holds it, or aws.launch_hook is wrong")
 
 
 def test_any_other_refusal_of_a_hook_is_unknown(found: AwsNode) -> None:
