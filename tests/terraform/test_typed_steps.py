@@ -36,7 +36,7 @@ ON_CALL_ROLE = f"arn:aws:iam::{ACCOUNT}:role/oncall"
 OWN_WORDS = {
     "arn:aws:iam::111111111111:role/zkboot-orders-eu-west-1": NODE_ROLE,
     "111111111111": ACCOUNT,
-    "ACCOUNT": ACCOUNT,
+    "POLICY_ARN": f"arn:aws:iam::{ACCOUNT}:policy/zkboot-apply",
     "ROLE": "oncall",
     "BUCKET": BUCKET,
     "orders-copies": vault.VAULT_BUCKET,
