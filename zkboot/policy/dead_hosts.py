@@ -17,7 +17,13 @@ from zkboot.policy.cluster_creation import should_wait_for_seed
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.member import is_waiting_in_launch_hook
 from zkboot.policy.row_helpers import condition_has_lasted
-from zkboot.policy.terms import CONDITION_DEAD_HOSTS_NEEDED, CONDITION_NO_QUORUM, CONDITION_WAITING, majority_lost_condition_name
+from zkboot.policy.terms import (
+    CONDITION_DEAD_HOSTS_NEEDED,
+    CONDITION_NO_QUORUM,
+    CONDITION_WAITING,
+    instances_in_same_group,
+    majority_lost_condition_name,
+)
 
 # The rows that wait for another instance while there is no quorum.
 ROWS_AWAITING_A_PEER = ("await_seed", "await_election", "await_reports", "reseed", "restore")
@@ -254,7 +260,7 @@ def auto_scaling_waits_for_this_node(view: ClusterView) -> bool:
     assert view.group is not None
     if not is_waiting_in_launch_hook(view):
         return False
-    same_group = [i for i in view.group.instances.values() if (i.id in view.group.observers) == view.is_in_observer_group]
+    same_group = instances_in_same_group(view.group, view.observation.me.instance_id)
     hosts = list_dead_hosts(view) if ensemble_may_serve_unseen(view) else list_awaited_hosts(view)
     if not any(host.lifecycle == "InService" and host in same_group for host in hosts):
         return False

@@ -106,6 +106,14 @@ def decide_next_reconfiguration(view: ClusterView) -> Decision:
     )
 
 
+def find_due_reconfiguration(view: ClusterView) -> Decision | None:
+    """Return the reconfiguration that a waiting leader makes meanwhile, or None if none is due or this node does not lead."""
+    if not view.is_leader or view.own_server_entry is None:
+        return None
+    decision = decide_next_reconfiguration(view)
+    return decision if decision.action is Action.RECONFIGURE else None
+
+
 def should_remove_voters(view: ClusterView, failed_voters: tuple[Server, ...]) -> bool:
     """Whether the ensemble would tolerate more failures without those voters, or has more voters than the target."""
     assert view.quorum is not None

@@ -8,6 +8,7 @@ from zkboot.policy.leader_reconfiguration import (
     decide_next_reconfiguration,
     describe_delayed_termination,
     describe_waiting_canary,
+    find_due_reconfiguration,
 )
 from zkboot.policy.pending_reconfiguration import set_aside_obsolete_proposal
 from zkboot.policy.row_helpers import (
@@ -194,10 +195,8 @@ def complete_launch_or_wait(view: ClusterView) -> Decision:
             Action.COMPLETE_LAUNCH_HOOK,
             f"server {view.own_server_id} serves as a member: Auto Scaling may put this instance into service",
         )
-    if view.is_leader and canary.is_serving_canary(view):
-        leader_decision = decide_next_reconfiguration(view)
-        if leader_decision.action is Action.RECONFIGURE:
-            return leader_decision
+    if canary.is_serving_canary(view):
+        return find_due_reconfiguration(view) or wait
     return wait
 
 
@@ -209,11 +208,7 @@ def mark_created_once_majority_serves(view: ClusterView, record: ClusterRecord) 
         return make_decision(
             Action.SET_CREATED, f"{serving} of {view.target_voter_count} voters serve: generation {record.generation} is created"
         )
-    if view.is_leader:
-        leader_decision = decide_next_reconfiguration(view)
-        if leader_decision.action is Action.RECONFIGURE:
-            return leader_decision
-    return make_decision(
+    return find_due_reconfiguration(view) or make_decision(
         Action.WAIT,
         f"waiting: {serving} of {view.target_voter_count} voters serve; generation {record.generation} needs {needed}",
     )

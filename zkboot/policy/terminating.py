@@ -2,7 +2,7 @@
 
 from zkboot.model import Action, Decision, DiskState, GenerationState, Reconfiguration, Role, Server, Unknown
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.policy.leader_reconfiguration import decide_next_reconfiguration
+from zkboot.policy.leader_reconfiguration import decide_next_reconfiguration, find_due_reconfiguration
 from zkboot.policy.row_helpers import (
     as_voters,
     condition_has_lasted,
@@ -14,6 +14,7 @@ from zkboot.policy.terms import (
     CONDITION_LEFT_ENSEMBLE,
     CONDITION_NO_QUORUM,
     CONDITION_WAITING,
+    instances_in_same_group,
     instances_in_service,
     is_canary,
     majority_of,
@@ -48,7 +49,7 @@ def would_leave_only_canaries(view: ClusterView) -> bool:
     own = view.group.instances.get(view.observation.me.instance_id)
     if own is None or view.is_in_observer_group or instances_in_service(view.group, own.id):
         return False
-    successors = (i for i in view.group.instances.values() if i.id not in view.group.observers and i.template != own.template)
+    successors = (i for i in instances_in_same_group(view.group, own.id) if i.template != own.template)
     return any(is_canary(view.group, successor.id) for successor in successors)
 
 
@@ -175,10 +176,8 @@ def wait_for_dns_removal(view: ClusterView) -> Decision:
 
     The wait lasts as long as Route 53 is unavailable, so a leader continues with its reconfigurations.
     """
-    if view.is_leader and view.own_server_entry is not None:
-        leader_decision = decide_next_reconfiguration(view)
-        if leader_decision.action is Action.RECONFIGURE:
-            return leader_decision
+    if reconfiguration := find_due_reconfiguration(view):
+        return reconfiguration
     unknown = (
         f"; they cannot be read: {view.observation.listed_in_dns.why}"
         if isinstance(view.observation.listed_in_dns, Unknown)
