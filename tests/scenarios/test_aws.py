@@ -37,7 +37,11 @@ CREATION = (
     "ssm:PutParameter",
 )
 # Calls of a node that waits for others: after half a minute, and while a node with data keeps its launch hook waiting.
-WAITING = ("autoscaling:DescribeScalingActivities", "autoscaling:RecordLifecycleActionHeartbeat")
+WAITING = (
+    "autoscaling:DescribeLifecycleHooks",
+    "autoscaling:DescribeScalingActivities",
+    "autoscaling:RecordLifecycleActionHeartbeat",
+)
 BY_DEFAULT = {("s3:GetObject", "denied")}
 CASES = [
     pytest.param(call, how, id=f"{call}-{how}", marks=() if (call, how) in BY_DEFAULT else pytest.mark.long)
