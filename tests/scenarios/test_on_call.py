@@ -51,6 +51,17 @@ def fill_heap(zk: Group, acknowledged: list[str]) -> bool:
     return len(acknowledged) == written_before and "down: " in shown and "ran out of memory" in shown
 
 
+def raise_heap(zk: Group) -> None:
+    """Type step 2. Each server that still has its small heap may crash once more, and the page then says to repeat commands."""
+    for crashes in range(len(zk.living) + 1):
+        try:
+            type_block("full-heap.md", "zkboot heap")
+            return
+        except AssertionError as refusal:
+            if "nothing was done: no quorum serves" not in str(refusal) or crashes == len(zk.living):
+                raise
+
+
 @pytest.mark.parametrize("zk", [pytest.param(1, marks=pytest.mark.slow), pytest.param(3, marks=pytest.mark.long)], indirect=True)
 def test_a_full_heap_has_stopped_all_servers(zk: Group) -> None:
     acknowledged: list[str] = []
@@ -61,7 +72,7 @@ def test_a_full_heap_has_stopped_all_servers(zk: Group) -> None:
 
     assert "/jobs" in type_block("full-heap.md", "zkboot top")
     assert run_zkboot_cli("heap", "9000g").code == 2
-    type_block("full-heap.md", "zkboot heap")
+    raise_heap(zk)
     assert "has raised the heap" in run_zkboot_cli("status").out
     assert not any("-Xmx48m" in (member.root / "run/zkboot/java.arguments").read_text() for member in zk.living)
     with ensemble.client(zk.leader().address, 30) as client:
