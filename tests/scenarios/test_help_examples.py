@@ -87,6 +87,7 @@ STORIES: dict[str, list[Example | Event]] = {
     ],
     "disaster": [
         events.write_good_data,
+        events.wait_until_data_is_reported,
         # One member cannot lose a majority and keep its disk, so the plain form is refused.
         Example("zkboot reseed --cluster orders", "--replace-live", code=1),
         Example("zkboot reseed --replace-live --instance i-0d4 --cluster orders", "generation 2 is created", asks=True),

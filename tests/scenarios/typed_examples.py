@@ -21,7 +21,7 @@ from tests.lab.backups import backup_key_prefix
 from tests.lab.group import BUCKET, Group
 from tests.lab.iam import ACCOUNT, PARTITION
 from tests.lab.laptop import CLUSTER, LOG_GROUP
-from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, record_key
+from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, read_reports, record_key
 from tests.lab.settings import LONG_TIMEOUTS
 from tests.lab.tls import run_zkboot_ok
 from tests.scenarios import regions
@@ -119,6 +119,12 @@ def write_good_data(operator: Operator) -> None:
     with ensemble.client(operator.member.address, 30) as client:
         client.create("/configs/app", b"good", makepath=True)
         client.create("/jobs/done/1", b"job", makepath=True)
+
+
+def wait_until_data_is_reported(operator: Operator) -> None:
+    """A new member goes into service one cycle before it reports its data, and `reseed` chooses the member by the reports."""
+    zk, instance_id = operator.zk, operator.member.instance_id
+    zk.wait_until(lambda: read_reports(zk)[instance_id]["holds"] == "data", "the member has reported its data")
 
 
 def make_a_mistake(operator: Operator) -> None:
