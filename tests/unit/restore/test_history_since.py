@@ -76,3 +76,16 @@ def test_only_a_znode_that_still_existed_is_missed_after_a_gap(tmp_path: Path) -
     earlier = [create("/shop/a"), create("/shop/b"), create("/shop/c"), delete("/shop/a")]
     bucket = fill_bucket(tmp_path, [*earlier, OTHER], lost=[delete("/shop/b")])
     assert read_history(bucket, len(earlier)).deleted_in_gaps == ("/shop/b",)
+
+
+def test_a_deletion_in_a_gap_is_not_hidden_by_a_leader_whose_clock_is_behind(tmp_path: Path) -> None:
+    """The times of these transactions begin anew in each epoch. So the new leader dates its creation before `--since`."""
+    streamed = [create("/shop/a"), *[OTHER] * 10]
+    bucket = fill_bucket(tmp_path, streamed, lost=[delete("/shop/a")])
+    after_gap, next_epoch = BACKED_UP + len(streamed) + 2, (2 << 32) + 1
+    for after, zxid, transaction in ((after_gap - 1, after_gap, OTHER), (after_gap, next_epoch, create("/shop/a"))):
+        key = segments.build_segment_key(STREAMS_PREFIX, IDENTITY, after, zxid, 1)
+        bucket.put(key, segments.encode_segment(jute.pack_log_entries(zxid, [transaction])))
+    since = RestorePoint("a time", timestamp=jute.START_TIME + 5)
+    history = read_znode_history(make_repository(bucket), IDENTITY.cluster_id, "/shop", True, since)
+    assert history.chain.last_zxid == next_epoch and history.deleted_in_gaps == ("/shop/a",)
