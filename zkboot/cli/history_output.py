@@ -10,7 +10,9 @@ from typing import NamedTuple
 
 from zkboot.backup.repository import IMPORT_MODE
 from zkboot.cli.command_hints import NO_REWRITING, HintRewriter
-from zkboot.restore.history_reader import ZnodeEvent, ZnodeHistory, ZnodeVersion
+from zkboot.restore.change_series import ChangeSeries, ZnodeEvent
+from zkboot.restore.history_reader import ZnodeHistory
+from zkboot.restore.history_undos import Undo, ZnodeVersion
 from zkboot.restore.stream_coverage import StreamGap
 from zkboot.restore.tree_usage import UsageReport
 from zkboot.stream.point_in_time import RestoreChain, describe_gap
@@ -73,7 +75,21 @@ def format_history(history: ZnodeHistory, below: bool, hints: HintRewriter = NO_
         audit = "With the audit log on (docs/audit.md#who-changed-a-znode)"
         logs = hints.rewrite_text("`zkboot logs --all`")
         lines.append(f"{audit}, `session={_format_session_id(last_event.session)}` in {logs} has the user and address.")
-    return "\n".join([*lines, *_suggest_last_seen(history, hints), *_suggest_restore_points(history, hints)])
+    return "\n".join([*lines, *_suggest_former_versions(history, hints)])
+
+
+def _suggest_former_versions(history: ZnodeHistory, hints: HintRewriter) -> Iterator[str]:
+    """Yield the commands in the order of time. The last line is about the newest change, because operators run that line."""
+    offers = [(undo.last_event.zxid, undo.last_event.path, _suggest_undo(history, undo, hints)) for undo in history.undos]
+    offers += [(history.last_seen_zxid, path, _suggest_last_seen(history, hints)) for path in history.deleted_in_gaps[:1]]
+    offers.sort(key=lambda offer: offer[0])
+    for _, _, lines in offers:
+        yield from lines
+    last = history.events[-1]
+    for zxid, path, _ in offers[-1:]:
+        is_created_again = last.path == path == history.path  # then the deleted znode is the version before the last change
+        if zxid < last.zxid and not is_created_again:
+            yield f"That is about an older change. The last change has created {_shorten_name(last.path)}."
 
 
 def _suggest_unrelated_backup(history: ZnodeHistory, hints: HintRewriter) -> Iterator[str]:
@@ -99,62 +115,78 @@ def _suggest_last_seen(history: ZnodeHistory, hints: HintRewriter) -> Iterator[s
         yield from _suggest_version(history, ZnodeVersion(path, history.last_seen_zxid + 1), when, hints)
 
 
-def _suggest_restore_points(history: ZnodeHistory, hints: HintRewriter) -> Iterator[str]:
-    """Yield the commands that show and restore the znode before its last change and its last deletion, and the doubts."""
-    last_event = history.events[-1]
-    is_last_deletion = history.last_deletion is not None and history.last_deletion[0] == last_event
-    version = ZnodeVersion(last_event.path, last_event.zxid)
-    if not is_last_deletion and _has_existed(history, version):
-        yield from _suggest_version(history, version, "before the last change", hints, last_event.cause)
-    if history.last_deletion is None:
-        return
-    deletion, found = history.last_deletion
-    version = ZnodeVersion(deletion.path, found.first_zxid)
-    if not _has_existed(history, version):
-        return
+def _suggest_undo(history: ZnodeHistory, undo: Undo, hints: HintRewriter) -> Iterator[str]:
+    """Yield the doubts about a former version, and the commands that show and restore it."""
+    yield from _describe_doubts_of_point(undo, hints)
+    if undo is history.undos[-1] and history.unlisted_change_zxid > undo.last_event.zxid:
+        listing = _format_listing_command(history.path, hints)
+        yield f"Znodes below it may have changed since, and a restore takes such changes back too. First see: {listing}"
+    when = f"before {_describe_undone_changes(undo, history.events[-1])}"
+    yield from _suggest_version(history, undo.version, when, hints, undo.last_event.cause, undo.series)
+
+
+def _describe_doubts_of_point(undo: Undo, hints: HintRewriter) -> Iterator[str]:
     doubts = []
-    if found.earlier_deletion_count:
-        doubts.append(f"follows {_count(found.earlier_deletion_count, 'other recent deletion')} below the znode")
-    if found.later_write_count:
+    if undo.recursive_delete and (count := undo.recursive_delete.earlier_deletion_count):
+        doubts.append(f"follows {_count(count, 'other recent deletion')} below the znode")
+    if (found := undo.recursive_delete or undo.series) and found.later_write_count:
         doubts.append(f"leaves out {_count(found.later_write_count, 'later write')}")
     if doubts:
-        listing = hints.rewrite_text(f"zkboot history {quote_for_shell(deletion.path)} --below")
-        yield f"The point in the next line {', and '.join(doubts)}. To choose another point, see: {listing}"
-    change = "the last change" if is_last_deletion else "its last deletion"
-    if found.descendant_count:
-        change = f"{_count(found.session_count, 'session')} deleted {'' if deletion.cause else 'it and '}"
-        change += f"{_count(found.descendant_count, 'znode')} below it"
-    yield from _suggest_version(history, version, f"before {change}", hints, deletion.cause)
+        listing = _format_listing_command(undo.version.path, hints)
+        yield f"The next point {', and '.join(doubts)}. To choose another point, see: {listing}"
 
 
-def _has_existed(history: ZnodeHistory, version: ZnodeVersion) -> bool:
-    """Whether the znode was there before the transaction. One transaction can create a znode, and then change or delete it."""
-    actions = (event.action for event in history.events if (event.path, event.zxid) == version)
-    return next(actions, None) != "created"
+def _format_listing_command(path: str, hints: HintRewriter) -> str:
+    return hints.rewrite_text(f"zkboot history {quote_for_shell(path)} --below")
+
+
+def _describe_undone_changes(undo: Undo, last_event: ZnodeEvent) -> str:
+    event = undo.last_event
+    if (series := undo.series) and series.znode_count > 1:
+        return f"{_count(series.session_count, 'session')} changed or deleted {_count(series.znode_count, 'znode')}"
+    if (found := undo.recursive_delete) and found.descendant_count:
+        deleted = f"{'' if event.cause else 'it and '}{_count(found.descendant_count, 'znode')} below it"
+        return f"{_count(found.session_count, 'session')} deleted {deleted}"
+    if event.zxid == last_event.zxid:
+        return "the last change"
+    return "its last deletion" if event.action == "deleted" else "its last change"
 
 
 def _suggest_version(
-    history: ZnodeHistory, version: ZnodeVersion, when: str, hints: HintRewriter, deletion_cause: str | None = None
+    history: ZnodeHistory,
+    version: ZnodeVersion,
+    when: str,
+    hints: HintRewriter,
+    deletion_cause: str | None = None,
+    series: ChangeSeries | None = None,
 ) -> Iterator[str]:
     """Yield the commands that show and restore a version, as far as they can. `when` ends the words "as it was"."""
+    from zkboot.restore.subtree_restore import PROTECTED_PATHS, format_restore_command, is_in_any_subtree
+
     if version in history.unreachable_versions:
         path = _shorten_name(version.path)
         yield f"No backup leads to {path} as it was {when}. For an older version, see {UNCLEAR_HISTORY_PAGE}"
         return
     show = f"zkboot show {quote_for_shell(version.path)} --before 0x{version.before_zxid:x}"
-    yield f"As it was {when}: {hints.rewrite_text(show)}"
+    show_line = f"As it was {when}: {hints.rewrite_text(show)}"
     is_ephemeral = version in history.ephemeral_versions or deletion_cause in EPHEMERAL_CAUSES
-    if not is_ephemeral:  # no restore brings an ephemeral znode back
-        yield from _suggest_restore(version.path, version.before_zxid, hints)
-
-
-def _suggest_restore(path: str, zxid: int, hints: HintRewriter) -> Iterator[str]:
-    """Yield `restore --path` if it fits. It reads only the cluster's first bucket."""
-    from zkboot.restore.subtree_restore import PROTECTED_PATHS, format_restore_command, is_in_any_subtree
-
-    reads_elsewhere = hints.location_flags or hints.copies
-    if not (reads_elsewhere or is_in_any_subtree(path, PROTECTED_PATHS)):
-        yield f"To bring that back, with its subtree: {hints.rewrite_text(format_restore_command(path, zxid))}"
+    reads_elsewhere = hints.location_flags or hints.copies  # `restore --path` reads only the cluster's first bucket
+    if is_ephemeral or reads_elsewhere or is_in_any_subtree(version.path, PROTECTED_PATHS):
+        yield show_line
+        return
+    count = series.znode_count if series else 1
+    may_be_part = (series and series.may_begin_earlier) or (count == 1 and version.path != history.path)
+    if may_be_part:
+        restore_parent = hints.rewrite_text(f"zkboot restore --path {quote_for_shell(history.path)} --before ZXID")
+        yield f"If the mistake began earlier, take the zxid of its first change from the list, and run: {restore_parent}"
+    yield show_line
+    restore = hints.rewrite_text(format_restore_command(*version))
+    if count > 1:
+        yield f"To bring back {'only these' if may_be_part else 'all'} {count:,} znodes: {restore}"
+    elif may_be_part:
+        yield f"To bring back only that one znode, with its subtree: {restore}"
+    else:
+        yield f"To bring that back, with its subtree: {restore}"
 
 
 def _count(number: int, noun: str) -> str:

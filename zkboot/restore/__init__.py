@@ -22,6 +22,6 @@ The other commands begin with the same search:
 | `restore --path` | `subtree_restore`, with `past_znodes`, `live_subtree` and the other `subtree_` modules |
 | `restore --to` | `datadir_export` |
 | `verify --drill` | `drill`, with `scratch_server` |
-| `history` | `history_reader`, with `stream_coverage` and `recursive_delete` |
+| `history` | `history_reader`, with `stream_coverage`, `history_undos`, `recursive_delete` and `change_series` |
 | `top` | `tree_usage` |
 """

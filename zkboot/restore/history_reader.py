@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import partial
 from math import inf
 from typing import NamedTuple
 
@@ -9,11 +10,15 @@ from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import BackupRepository
 from zkboot.errors import UnknownFact
 from zkboot.restore import past_znodes, stream_coverage
+from zkboot.restore.change_series import ChangeSeries, ZnodeEvent, find_series
+from zkboot.restore.history_undos import Undo, ZnodeVersion, list_undos
 from zkboot.restore.recursive_delete import RecursiveDelete, find_recursive_delete
+from zkboot.restore.session_lives import read_session_lives
 from zkboot.restore.stream_coverage import StreamGap
 from zkboot.stream import search
 from zkboot.stream.point_in_time import LATEST, RestoreChain, RestorePoint
 from zkboot.zookeeper.file_formats.data_files import CLOSE_SESSION
+from zkboot.zookeeper.file_formats.log_blocks import LogBlock
 from zkboot.zookeeper.file_formats.transactions import (
     CREATE,
     CREATE2,
@@ -27,29 +32,10 @@ from zkboot.zookeeper.file_formats.transactions import (
 )
 from zkboot.zookeeper.file_formats.znode_tree import Subtree, SubtreeDepth, Znode
 
-# The beginning of a recursive delete is searched for in this time before its end.
-RECURSIVE_DELETE_SEARCH_SECONDS = 7200.0
+# The beginning of a recursive delete, or of a series of changes, is searched for in this time before its end.
+SEARCH_SECONDS = 7200.0
 # A seed and `restore --path` raise a parent's sequence counter by creating and deleting a child with such a name.
 COUNTING_CHILD_PATTERN = re.compile("/zkboot-[0-9a-f]+$")
-
-
-class ZnodeEvent(NamedTuple):
-    """One change of a znode."""
-
-    zxid: int
-    timestamp: float  # seconds since 1970, by the leader's clock
-    action: str  # created, changed, ACLs changed, deleted
-    path: str
-    session: int | None  # None if the event is known only from the znode's stat
-    size: int | None  # bytes of its data after the change; None if that is unknown
-    cause: str | None = None  # why a znode was deleted without a request: expired, session ended, recovery
-
-
-class ZnodeVersion(NamedTuple):
-    """A znode as it was right before a transaction."""
-
-    path: str
-    before_zxid: int
 
 
 class ZnodeHistory(NamedTuple):
@@ -68,12 +54,14 @@ class ZnodeHistory(NamedTuple):
     gaps: tuple[StreamGap, ...] = ()
     deleted_in_gaps: tuple[str, ...] = ()  # the paths of znodes that existed before a gap, and are not in the backup after it
     unread_backup_count: int = 0  # the backups that are older than the chain's backup
-    # The znode's own last deletion, or else the last event if it is a deletion, with the deletions that led up to it.
+    # The first of the `undos` that ends with a deletion, with the deletions that led up to it.
     last_deletion: tuple[ZnodeEvent, RecursiveDelete] | None = None
     last_seen_zxid: int = 0  # the last transaction after which the first of `deleted_in_gaps` is known to have existed
     unrelated_backup_names: tuple[str, ...] = ()  # the backups that are not part of this history
     unreachable_versions: frozenset[ZnodeVersion] = frozenset()  # those of `former_versions` that `--before` does not give
     ephemeral_versions: frozenset[ZnodeVersion] = frozenset()  # those of `former_versions` that belonged to a session
+    undos: tuple[Undo, ...] = ()  # oldest first
+    unlisted_change_zxid: int = 0  # if the events leave the descendants out: the last transaction that may have changed one
 
     @property
     def is_complete(self) -> bool:
@@ -82,12 +70,9 @@ class ZnodeHistory(NamedTuple):
 
     @property
     def former_versions(self) -> list[ZnodeVersion]:
-        """The versions that an operator may want back: before the last event, the last deletion, and a deletion in a gap."""
-        versions = [ZnodeVersion(event.path, event.zxid) for event in self.events[-1:] if event.action != "created"]
-        if self.last_deletion:
-            deletion, found = self.last_deletion
-            versions.append(ZnodeVersion(deletion.path, found.first_zxid))
-        return versions + [ZnodeVersion(path, self.last_seen_zxid + 1) for path in self.deleted_in_gaps[:1]]
+        """The versions that an operator may want back: those of the `undos`, and that before a deletion in a gap."""
+        last_seen = [ZnodeVersion(path, self.last_seen_zxid + 1) for path in self.deleted_in_gaps[:1]]
+        return [undo.version for undo in self.undos] + last_seen
 
 
 def read_znode_history(
@@ -106,7 +91,10 @@ def _read_history(
     depth = SubtreeDepth.ALL if include_descendants else SubtreeDepth.ZNODE_ONLY
     chain = covered.chain
     tree = _read_backup_or_advise(repository, cluster_id, chain.manifest, path, depth)
-    events, ephemeral_creations = _collect_needed_events(_replay_events(tree, chain), since, covered.gaps)
+    descendants = _DescendantWatch(path)
+    blocks = chain.stream.read_blocks(chain.spans)
+    replayed = _replay_events(tree, blocks if include_descendants else descendants.watch(blocks))
+    events, ephemeral_creations = _collect_needed_events(replayed, since, covered.gaps)
     last_seen_zxids: dict[str, int] = {}  # of the znodes that were deleted in a gap
     previous_zxid = chain.manifest.last
     for backup in covered.backups_of_gaps:
@@ -135,8 +123,10 @@ def _read_history(
         unread_backup_count=covered.unread_backup_count,
         last_seen_zxid=last_seen_zxids[deleted[0]] if deleted else 0,
         unrelated_backup_names=covered.unrelated_backup_names,
+        unlisted_change_zxid=descendants.last_zxid,
     )
-    history = _with_last_deletion(history)
+    restorable_events = _select_restorable_events(events, since, ephemeral_creations) if include_descendants else ()
+    history = _with_undos(history, _read_last_series(history, list(restorable_events)))
     versions = set(history.former_versions)
     return history._replace(
         unreachable_versions=frozenset(
@@ -146,17 +136,30 @@ def _read_history(
     )
 
 
-def _replay_events(tree: Subtree, chain: RestoreChain) -> Iterator[tuple[ZnodeEvent, bool]]:
+class _DescendantWatch:
+    """Finds the last transaction that may concern a znode below a path, without decoding any transaction."""
+
+    def __init__(self, path: str) -> None:
+        self._prefix = f"{path.rstrip('/')}/".encode()
+        self.last_zxid = 0
+
+    def watch(self, blocks: Iterable[LogBlock]) -> Iterator[LogBlock]:
+        for block in blocks:
+            self.last_zxid = block.find_last_zxid_containing(self._prefix) or self.last_zxid
+            yield block
+
+
+def _replay_events(tree: Subtree, blocks: Iterable[LogBlock]) -> Iterator[tuple[ZnodeEvent, bool]]:
     """Yield the events that the backup's tree shows, and then the stream's, each with whether it creates an ephemeral znode."""
     for event in sorted(event for name, znode in tree.znodes.items() for event in _infer_events_from_stat(name, znode)):
         yield event, event.action == "created" and tree.znodes[event.path].kind == "ephemeral"
-    for block in chain.stream.read_blocks(chain.spans):
+    for block in blocks:
         for record in block.find_records_containing(tree.relevant_byte_patterns):
             header = decode_header(record)
             for change in _without_counting_children(header, tree.apply_transaction(record, "the stream")):
                 size = len(change.data) if change.is_create or change.kind in SET_DATA_TYPES else None
                 action, cause = _name_action(change), _name_cause(header)
-                event = ZnodeEvent(header.zxid, header.time_ms / 1000, action, change.path, header.session, size, cause)
+                event = ZnodeEvent(header.zxid, header.time_ms / 1000, action, change.path or "/", header.session, size, cause)
                 yield event, change.kind in (CREATE, CREATE2) and bool(change.owner)
 
 
@@ -228,19 +231,49 @@ def _read_backup_or_advise(
         raise advised from error
 
 
-def _with_last_deletion(history: ZnodeHistory) -> ZnodeHistory:
-    deletions = [event for event in history.events if event.action == "deleted"]
-    candidates = [event for event in deletions if event.path == history.path] or [
-        event for event in deletions[-1:] if event is history.events[-1]
-    ]
-    if not candidates:
-        return history
-    deletion = candidates[-1]
-    found = find_recursive_delete(deletion.path, _read_changes_leading_to(history.chain, deletion))
-    if found is None:
-        return history
+def _with_undos(history: ZnodeHistory, series: ChangeSeries | None) -> ZnodeHistory:
+    chain = history.chain
+
+    def read_recursive_delete(deletion: ZnodeEvent) -> RecursiveDelete | None:
+        changes = _read_changes_leading_to(chain, deletion)
+        return find_recursive_delete(deletion.path, deletion.zxid, changes, partial(read_session_lives, chain))
+
+    undos = list_undos(history.path, history.events, series, read_recursive_delete)
+    deletions = [(undo.last_event, undo.recursive_delete) for undo in undos if undo.recursive_delete]
+    if not deletions:
+        return history._replace(undos=tuple(undos))
+    found = deletions[0][1]
     recursive_delete = (found.first_zxid, found.descendant_count) if found.descendant_count else None
-    return history._replace(recursive_delete=recursive_delete, last_deletion=(deletion, found))
+    return history._replace(undos=tuple(undos), recursive_delete=recursive_delete, last_deletion=deletions[0])
+
+
+def _read_last_series(history: ZnodeHistory, restorable_events: Sequence[ZnodeEvent]) -> ChangeSeries | None:
+    last = next((event for event in reversed(restorable_events) if event.is_undoable_request), None)
+    if last is None:
+        return None
+    since = history.since
+    listed_since = (history.chain.stream.read_timestamp(since.zxid) if since.zxid else since.timestamp) or 0.0
+    gap_ends = (gap.ended_at or gap.began_at or 0.0 for gap in history.gaps if gap.after_zxid < last.zxid)
+    earliest = last.timestamp - SEARCH_SECONDS
+    recent = [event for event in restorable_events if event.timestamp >= earliest or event.zxid >= last.zxid]
+    return find_series(recent, last, max(earliest, listed_since, *gap_ends), partial(read_session_lives, history.chain))
+
+
+def _select_restorable_events(
+    events: Iterable[ZnodeEvent], since: RestorePoint, ephemeral_creations: set[tuple[str, int]]
+) -> Iterator[ZnodeEvent]:
+    """Yield the listed events, except those of znodes that are ephemeral, or that belong to ZooKeeper or zkboot."""
+    from zkboot.restore.subtree_restore import PROTECTED_PATHS, is_in_any_subtree
+
+    ephemeral_paths: set[str] = set()
+    for event in events:
+        if event.action == "created" and (event.path, event.zxid) in ephemeral_creations:
+            ephemeral_paths.add(event.path)
+        elif event.action == "created":
+            ephemeral_paths.discard(event.path)
+        is_restorable = event.path not in ephemeral_paths and not is_in_any_subtree(event.path, PROTECTED_PATHS)
+        if is_restorable and since.is_reached_at(event.zxid, event.timestamp):
+            yield event
 
 
 def _without_counting_children(header: TransactionHeader, changes: Sequence[ZnodeChange]) -> Sequence[ZnodeChange]:
@@ -259,7 +292,7 @@ def _find_znodes_expected_in_backup(events: Iterable[ZnodeEvent], backup: Manife
 
 def _read_changes_leading_to(chain: RestoreChain, deletion: ZnodeEvent) -> Iterator[tuple[TransactionHeader, ZnodeChange]]:
     """Yield the recent changes of a deleted znode and its descendants, up to that deletion."""
-    earliest = deletion.timestamp - RECURSIVE_DELETE_SEARCH_SECONDS
+    earliest = deletion.timestamp - SEARCH_SECONDS
     for block in chain.stream.read_blocks(chain.spans):
         is_last = block.last_zxid >= deletion.zxid
         if is_last or block.timestamp_at(block.transaction_count - 1) >= earliest:

@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from zkboot.restore.session_lives import SessionLivesReader
 from zkboot.zookeeper.file_formats.data_files import CLOSE_SESSION
 from zkboot.zookeeper.file_formats.transactions import TransactionHeader, ZnodeChange
 
@@ -40,13 +41,17 @@ class _Run:
         return 2 * self.fresh_count > self.count
 
 
-def find_recursive_delete(path: str, changes: Iterable[tuple[TransactionHeader, ZnodeChange]]) -> RecursiveDelete | None:
-    """Judge the changes of a znode and its descendants up to its last deletion. Returns None if they do not delete the znode."""
+def find_recursive_delete(
+    path: str, zxid: int, changes: Iterable[tuple[TransactionHeader, ZnodeChange]], read_lives: SessionLivesReader
+) -> RecursiveDelete | None:
+    """Judge the changes of a znode and its descendants up to its deletion at `zxid`. Returns None if they lack that deletion."""
     found = None
     tracker = _RunTracker()
     for header, change in changes:
         if change.path == path and change.is_delete:
-            found = tracker.end_runs(header)
+            if header.zxid == zxid:
+                found = tracker.join_runs(header, read_lives)
+            tracker.forget_runs()
         elif change.is_delete:
             tracker.add_deletion(header, change.path)
         else:
@@ -81,17 +86,26 @@ class _RunTracker:
         run.fresh_count += czxid > run.first.zxid
         self._deletion_count += 1
 
-    def end_runs(self, deletion: TransactionHeader) -> RecursiveDelete:
-        """Go back from the znode's own deletion, through all runs that follow each other without a long pause."""
+    def forget_runs(self) -> None:
+        self._runs.clear()
+
+    def join_runs(self, deletion: TransactionHeader, read_lives: SessionLivesReader) -> RecursiveDelete:
+        """Go back from the znode's own deletion, through all runs that follow each other without a long pause.
+
+        A session that deletes routinely, or that outlives the one that has deleted the znode, is an application's.
+        """
+        others = {session for session, run in self._runs.items() if session != deletion.session and not run.is_routine}
+        if others:
+            lives = read_lives(others | {deletion.session})
+            others = {session for session in others if not lives[session].outlives(lives[deletion.session])}
         earliest = _Run(deletion, deletion.time_ms, self._deletion_count, self._write_count)
         sessions = {deletion.session} - {0}
         for session, run in sorted(self._runs.items(), key=lambda item: item[1].last_time_ms, reverse=True):
             if earliest.first.time_ms - run.last_time_ms > MAX_PAUSE_MS:
                 break
-            if session == deletion.session or not run.is_routine:
+            if session == deletion.session or session in others:
                 sessions.add(session)
                 earliest = min(earliest, run, key=lambda one: one.deletions_before)
-        self._runs.clear()
         return RecursiveDelete(
             earliest.first.zxid,
             self._deletion_count - earliest.deletions_before,

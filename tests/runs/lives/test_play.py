@@ -9,10 +9,11 @@ from random import Random
 
 import pytest
 
-from tests.tools.lives import events, judge, questions
+from tests.tools.lives import events, judge, mistakes, questions
 from tests.tools.lives.life import Life, Shape
 from tests.tools.lives.play import Action, Plot, Step, draw_plot, play, shrink
 from zkboot.backup import retention
+from zkboot.restore import change_series
 from zkboot.stream import clock_jumps, compaction, replay, search
 
 SAMPLE = range(80)
@@ -33,6 +34,7 @@ def test_a_sample_keeps_every_rule() -> None:
         "advised versions",
     } <= counts.keys()
     assert {"prunes", "moves", "lossless restores", "failed drills", "ambiguous times", "later numbers"} <= counts.keys()
+    assert counts["undone mistakes"] > counts["doubtful mistakes"] > 0
 
 
 @pytest.mark.parametrize("seed", (100, 291, 684, 2544, 5252, 5746, 5761, 6097, 7648, 7767, 9548))
@@ -99,6 +101,8 @@ def test_a_search_without_an_end_is_noticed(monkeypatch: pytest.MonkeyPatch, sea
         ("silent gap", search, "_describe_end_of_generation", "", [events.all_terminated]),
         ("wrong lineage", search, "_describe_replacement", "", [events.move, events.idle_hours, events.move]),
         ("pruned too much", retention, "select_base_of_window", {}, [events.change_retention, *[events.busy_day] * 8]),
+        ("wrong undo", change_series, "_is_similar", False, [mistakes.undo_by_last_line]),
+        ("wrong undo", change_series, "_was_opened_for", True, [mistakes.undo_by_last_line]),
         ("kept too much", compaction, "find_expired_segment_keys", (), [events.busy_day, *[events.idle_days] * 3]),
     ],
 )

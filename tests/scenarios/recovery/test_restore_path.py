@@ -3,6 +3,7 @@
 import json
 import re
 import shlex
+import subprocess
 
 import pytest
 from kazoo.protocol.serialization import Create2
@@ -11,7 +12,8 @@ from kazoo.security import OPEN_ACL_UNSAFE, READ_ACL_UNSAFE
 from tests.lab import ensemble
 from tests.lab.group import Group
 from tests.lab.restores import CONFIRM, ensure_current_backup
-from tests.lab.scenario_helpers import assert_no_write_lost
+from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, assert_no_write_lost
+from tests.lab.settings import SMALL_JVM_FLAGS, zookeeper_home
 from zkboot.zookeeper.file_formats.transactions import CREATE_CONTAINER
 
 
@@ -39,6 +41,31 @@ def test_a_deleted_znode_comes_back_while_a_client_writes(zk: Group) -> None:
         assert session.exists("/configs/later")
     again = typing.zkboot(*asked, *CONFIRM)
     assert again.returncode == 0 and "0 to create, 0 to change, 0 to delete" in again.stdout, again.stdout
+
+
+@pytest.mark.slow
+def test_the_last_line_of_history_undoes_a_shell_loop_of_zookeepers_own_client(zk: Group) -> None:
+    typing, address = zk.followers()[0], zk.leader().address
+    zk_cli = ["java", *SMALL_JVM_FLAGS, "-cp", f"{zookeeper_home()}/lib/*", "org.apache.zookeeper.ZooKeeperMain"]
+    with ensemble.client(address, LONG_TIMEOUT_SECONDS) as application:
+        for name in ("a", "b", "c", "finished"):
+            application.create(f"/topics/{name}/partition", name.encode(), makepath=True)
+        ensure_current_backup(zk, typing)
+        application.set("/topics/a/partition", b"good work")
+        application.delete("/topics/finished", recursive=True)
+        # The steps run side by side, so that a slow start of Java makes no pause between them.
+        loop = ["xargs", "--max-procs=3", "--max-args=1", *zk_cli, "-server", address, "deleteall"]
+        subprocess.run(loop, input=b"/topics/a /topics/b /topics/c", check=True, capture_output=True)
+
+        def read_history() -> str:
+            return typing.zkboot("history", "/topics", "--below").stdout
+
+        zk.wait_until(lambda: len(re.findall("deleted +/topics/[abc] ", read_history())) == 3, "the stream has the deletions")
+        claim, _, command = read_history().splitlines()[-1].partition(": zkboot ")
+        assert claim == "To bring back only these 6 znodes"
+        assert "/topics is back" in typing.zkboot(*shlex.split(command), *CONFIRM).stdout
+        restored = {name: application.get(f"/topics/{name}/partition")[0] for name in application.get_children("/topics")}
+    assert restored == {"a": b"good work", "b": b"b", "c": b"c"}
 
 
 def test_a_parent_that_is_a_container_now_is_not_called_back(zk: Group) -> None:

@@ -8,7 +8,7 @@ from random import Random
 from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
-from tests.tools.lives import events, questions
+from tests.tools.lives import events, mistakes, questions
 from tests.tools.lives.life import Life, Shape
 from tests.tools.lives.limits import limit_memory
 from tests.tools.lives.oracle import Violation
@@ -48,6 +48,7 @@ QUESTIONS = (
     questions.export,
 )
 INCIDENT_KINDS_PER_LIFE = 5  # with few kinds in a life, the same kind often happens twice, such as a move and the move back
+MISTAKES_PER_LIFE = 2  # the second mistake has the first one in its history
 MEMORY_FOLDER = "/dev/shm" if os.access("/dev/shm", os.W_OK) else None
 
 
@@ -85,6 +86,7 @@ def draw_plot(seed: int, unscheduled_share: float = 0.25) -> Plot:
         shape = shape._replace(has_scheduled_backups=False)
         for action in random.choices(OPERATOR_EVENTS, k=5):
             steps.insert(random.randrange(len(steps) - 5), Step(action, random.getrandbits(32)))
+    steps += [Step(mistakes.undo_by_last_line, random.getrandbits(32)) for _ in range(MISTAKES_PER_LIFE)]
     return Plot(shape, tuple(steps))
 
 

@@ -57,7 +57,7 @@ RECURSIVE_DELETES = {
     "beside a queue": [*QUEUE, FIRST, *QUEUE, *by(8, *REST)],
     "after a session's end": [LOCK[0], jute.close_session(3, "/shop/lock"), FIRST, *REST],
     "a child returns": [FIRST, *by(3, create("/shop/a")), *by(8, FIRST, *REST)],
-    "the parent returns": [FIRST, *REST, *by(3, jute.create_container("/shop", 2)), *LOCK],
+    "the parent returns": [FIRST, *REST, *by(3, jute.create_container("/shop", 2))],
     "the server ends it": [FIRST, *REST[:2], *MINUTE, EXPIRY],
 }
 
@@ -105,6 +105,21 @@ def test_nothing_is_offered_from_before_the_transaction_that_created_the_znode(h
 def test_the_version_before_the_first_write_of_a_new_leader_is_offered(history: History) -> None:
     text = history(jute.set_data("/shop", b"new"), first=0x200000001)
     assert text.endswith("zkboot restore --path /shop --before 0x200000001")
+
+
+def test_a_recursive_delete_is_offered_above_a_later_lock(history: History) -> None:
+    restore, last = history(*RECURSIVE_DELETES["the parent returns"], *LOCK, below=True).splitlines()[-2:]
+    assert restore.endswith("zkboot restore --path /shop --before 0x100000005") and "zkboot show /shop/lock" in last
+
+
+def test_a_recursive_delete_does_not_begin_with_the_deletion_of_an_application_that_goes_on(history: History) -> None:
+    text = history(*by(3, FIRST), *REST, jute.close_session(7))
+    assert text.endswith("--path /shop --before 0x100000006") and "follows 1 other recent deletion" in text
+
+
+def test_a_recursive_delete_begins_with_an_attempt_whose_session_expires_later(history: History) -> None:
+    text = history(*by(3, FIRST), *REST, jute.close_session(7), *MINUTE[:30], jute.close_session(3))
+    assert text.endswith("--path /shop --before 0x100000005")
 
 
 def test_a_clear_case_has_no_doubts(history: History) -> None:

@@ -101,6 +101,11 @@ class LogBlock(NamedTuple):
         for number in sorted(record_numbers):
             yield from self.slice_by_zxid(self.after_zxid + number - 1, self.after_zxid + number).iter_records()
 
+    def find_last_zxid_containing(self, needle: bytes) -> int:
+        """Return the zxid of the last record that contains the `needle`, or 0 if no record does."""
+        offset = self.data.rfind(needle, self.record_offsets[0], self.record_offsets[-1])
+        return 0 if offset < 0 else self.after_zxid + bisect_right(self.record_offsets, offset)
+
     def iter_operations(self) -> Iterator[OperationTuple]:
         """Yield the transactions' operations: CREATE, DELETE, SET_DATA, CREATE_SESSION and CLOSE_SESSION. Raises DamagedData.
 
