@@ -107,7 +107,7 @@ def _explain_health(facts: ClusterFacts, health: Health, tolerance: int | None) 
     parts = [serving] if tolerance is None else [serving, f"{tolerance} more may fail"]
     if health is Health.UNKNOWN and outage.is_in_outage(facts):
         parts = ["the quorum may be lost", serving]
-    elif health is Health.UNKNOWN:
+    elif health is Health.UNKNOWN and facts.members:
         parts.append("no fresh metrics of a leader are known: see `zkboot logs`, or ask a member: `zkboot status --live`")
     if failing := find_failing_launches(facts):
         parts.append(f"not in service yet: {', '.join(failing)}")
@@ -142,6 +142,7 @@ def _collect_problems(facts: ClusterFacts) -> list[ZkbootError]:
     suspensions = cluster_warnings.describe_suspensions(other_processes)
     return [
         *obstacles.values(),
+        *cluster_health.describe_terminated_launches(facts),
         *blocked,
         *(UnknownFact(f"WARNING: {warning}") for warning in warnings),
         *(UnknownFact(f"WARNING: {error.problem}", error.next_step) for error in suspensions),

@@ -32,6 +32,7 @@ from zkboot.remote.fact_types import (  # noqa: F401 (the constants can be impor
     InstanceRefresh,
     ScalingActivity,
     SuspendedProcess,
+    TerminatedLaunch,
 )
 from zkboot.remote.health_reasons import parse_reason_from_metrics
 from zkboot.settings.keys import Aws, Settings
@@ -99,10 +100,9 @@ def gather_cluster_facts(settings: Settings) -> ClusterFacts:
     groups, now = discovery.find_auto_scaling_groups(settings.aws, cluster)
     group_names = [group["AutoScalingGroupName"] for group in groups[cluster]]
     best_effort = BestEffortCalls(strict=True)
-    members = {
-        member.id: member
-        for member in _load_living_instances(settings, list(list_group_instances(groups[cluster])), now, best_effort)
-    }
+    listed = list(list_group_instances(groups[cluster]))
+    members = {member.id: member for member in _load_living_instances(settings, listed, now, best_effort)}
+    terminated = [instance for instance in listed if instance.id not in members]
     record, _ = records.read_record(store, cluster) or (None, "")
     levels = (
         {server_id: claim.tls for server_id, claim in record.members.items() if claim.instance_id in members} if record else {}
@@ -126,6 +126,11 @@ def gather_cluster_facts(settings: Settings) -> ClusterFacts:
         ),
         suspended_processes=tuple(_list_suspended_processes(groups[cluster])),
         record_written_at=max((entry.modified for entry in store.list(records.record_key(cluster))), default=0.0),
+        terminated_launches=tuple(
+            TerminatedLaunch(instance.id, instance.group, settings.aws.launch_hook)
+            for instance in terminated
+            if instance.lifecycle == "Pending:Wait"
+        ),
     )
     if facts.needs_reports:
         with best_effort():
@@ -182,7 +187,7 @@ def _add_recovery_facts(settings: Settings, logs: LogGroup, facts: ClusterFacts)
     with suppress(UnknownFact):
         commands = recovery_facts.find_commands_in_preparation(logs, instances, facts.record_written_at, facts.now)
         facts = facts._replace(commands_in_preparation=tuple(commands))
-    if facts.record and not any("BackupAge" in m.metrics and not m.metrics.get("NoBackup") for m in facts.members):
+    if facts.record and not any(member.knows_backup for member in facts.members):
         with suppress(ZkbootError):
             age = recovery_facts.read_newest_backup_age(settings, facts.record.cluster_id)
             facts = facts._replace(listed_backup_age=age, has_no_backup=age is None)

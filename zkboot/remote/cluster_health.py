@@ -110,7 +110,7 @@ def derive_ensemble_metrics(facts: ClusterFacts) -> dict[str, Any]:
         voters = [member.id for member in facts.members if member.serves and member.may_vote]
         connected = connectivity.count_fully_connected(voters, cluster_warnings.find_broken_links(facts))
         ensemble["Tolerance"] = min(ensemble["Tolerance"], failure_tolerance(ensemble["Voters"], ensemble["Voters"], connected))
-    ages = [metrics["BackupAge"] + facts.now - metrics["Time"] for metrics in all_metrics if "BackupAge" in metrics]
+    ages = [member.metrics["BackupAge"] + facts.now - member.metrics["Time"] for member in facts.members if member.knows_backup]
     return ensemble | {
         "Halted": any(metrics.get("Halted") for metrics in all_metrics),
         "BackupAge": min(ages, default=facts.listed_backup_age),
@@ -210,9 +210,7 @@ def find_rollout_blockers(
     leader = derive_ensemble_metrics(facts)
     if leader.get("DnsFailure", 0) > DNS_FAILURE_GRACE_SECONDS and facts.desired:
         yield _describe_dns_failure(health_reasons.parse_dns_failure_from_metrics(leader))
-    awaits_launch = (
-        facts.is_refreshing or leader.get("ZoneMajority") or any(describe_pending_scaling(facts.members, facts.desired))
-    )
+    awaits_launch = _needs_another_launch(facts) or any(member.is_launching for member in facts.members)
     # While launches are suspended, a failed launch is old news, and AWS does not try again.
     if awaits_launch and not any(process.name == "Launch" for process in blocking_processes):
         yield from _find_failed_launches(
@@ -238,6 +236,29 @@ def find_rollout_blockers(
         yield ZkbootError(
             f"{', '.join(facts.tls_holdouts)} cannot switch TLS: {cause}", "apply a newer image, with zookeeper.tls set"
         )
+
+
+def _needs_another_launch(facts: ClusterFacts) -> bool:
+    """Whether Auto Scaling has yet to launch an instance: a missing one, a replacement, or one in another zone."""
+    staying = [member for member in facts.members if member.is_launching or member.lifecycle == "InService"]
+    is_replacing = facts.is_refreshing or any(member.outdated and not member.is_launching for member in staying)
+    return len(staying) < facts.desired or is_replacing or bool(facts.leader_metrics.get("ZoneMajority"))
+
+
+def describe_terminated_launches(facts: ClusterFacts) -> list[ZkbootError]:
+    """Return an error for each terminated instance that keeps its place in the group. A running member would end its hook."""
+    if not facts.desired or any(member.state in ("pending", "running") for member in facts.members):
+        return []
+    return [
+        ZkbootError(
+            f"{launch.instance_id} was terminated during its launch, and Auto Scaling may launch no successor until its launch"
+            " hook ends",
+            f"end the hook, with the policy `rescuer`: `aws autoscaling complete-lifecycle-action --auto-scaling-group-name"
+            f" {launch.group} --lifecycle-hook-name {launch.hook} --lifecycle-action-result ABANDON"
+            f" --instance-id {launch.instance_id}`",
+        )
+        for launch in facts.terminated_launches
+    ]
 
 
 def _describe_dns_failure(failure: health_reasons.DnsFailure) -> ZkbootError:
@@ -312,7 +333,8 @@ def _find_failed_launches(
     ]
     ended = [activity for activity in launches if activity.status in ("Successful", "Failed", "Cancelled")]
     if refused := list(takewhile(lambda activity: activity.status == "Failed", launches)):
-        if facts.now - refused[-1].time >= refusal_grace_seconds or not refusal_grace_seconds:
+        has_lasted = facts.now - refused[-1].time >= refusal_grace_seconds or not refusal_grace_seconds
+        if has_lasted and _needs_another_launch(facts):
             fix = (
                 _find_fix_for_launch_error(refused[0].message)
                 or "AWS tries again; if this stays, correct the cause, then apply again"

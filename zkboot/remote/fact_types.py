@@ -44,6 +44,11 @@ class GroupInstance(NamedTuple):
         return current_metrics.shows_serving(self.metrics)
 
     @property
+    def knows_backup(self) -> bool:
+        """Whether `BackupAge` is the age of a backup. Without any backup, that metric says for how long there has been none."""
+        return "BackupAge" in self.metrics and not self.metrics.get("NoBackup")
+
+    @property
     def is_off(self) -> bool:
         return self.state == "stopped"
 
@@ -95,6 +100,14 @@ class SuspendedProcess(NamedTuple):
     reason: str = ""
 
 
+class TerminatedLaunch(NamedTuple):
+    """An instance that EC2 calls terminated, while its group still waits in this launch hook."""
+
+    instance_id: str
+    group: str
+    hook: str
+
+
 class ScalingActivity(NamedTuple):
     """A launch or a termination by Auto Scaling. `time` is the activity's end, or its start while it lasts."""
 
@@ -135,6 +148,7 @@ class ClusterFacts(NamedTuple):
     reports: Mapping[str, Report] = {}  # read only if no leader is known to serve
     unavailable_images: Mapping[str, str] = {}  # by group, its image, if EC2 is known not to offer that image any more
     members_outside_groups: tuple[str, ...] = ()  # instances of the record that are known to run, and that no group lists
+    terminated_launches: tuple[TerminatedLaunch, ...] = ()  # these instances are not among the `members`
 
     @property
     def leader_metrics(self) -> Mapping[str, Any]:

@@ -60,6 +60,7 @@ def describe_what_remains(facts: ClusterFacts) -> str:
     holdups = (problem.problem for problem in problems if not problem.serious)
     parts = [
         *("halted" if isinstance(error, Halted) else error.problem for error in blockers),
+        *map(str, cluster_health.describe_terminated_launches(facts)),
         *(problem.problem for problem in problems if problem.serious),
         *unmet,
         *([str(facts.pause)] if facts.pause and unmet else []),

@@ -45,6 +45,7 @@ CRASHES = {"Reason": "any words", "Code": "crash_loop"}
 OLD_WORSE = {"Reason": "waiting: server 4 is the first, and not as good as the others: its tree differs. It stays out"}
 OLD_CRASHES = {"Reason": "waiting: the server has ended soon after each of its last 5 starts"}
 CROWDED = cluster(LEADS | {"ZoneMajority": 1}, FOLLOWS, FOLLOWS)
+LEAVING = cluster(lifecycle="Terminating")._replace(desired=2)
 NO_CAPACITY = ScalingActivity("Launching a new EC2 instance", "Failed", "no capacity", 900)
 NAMELESS = LEADS | {"DnsFailure": 181, "DnsError": "denied"}
 MISSES_3 = {"ClosedPorts": {"i-3": [2888, 3888]}}
@@ -137,7 +138,24 @@ CASES = {
     "only the code counts": (new(OLD_CRASHES | {"Code": ""}, {"Code": "of_a_later_version"}), "degraded", "launching", ""),
     "the canary of the apply before": (new(WORSE, WORSE, WORSE, outdated=True), "degraded", "launching", ""),
     "abandoned": (launching("Cancelled", 990), "degraded", "launching", "did not come into service: the reason"),
-    "refused long ago": (launching("Failed", 100), "degraded", "launching", ""),
+    "refused long ago": (launching("Failed", 100)._replace(desired=4), "degraded", "launching", ""),
+    "refused, and still wanted": (launching("Failed", 990)._replace(desired=4), "degraded", "1 to launch", "AWS refuses"),
+    "refused, and no longer wanted": (launching("Failed", 990), "degraded", "launching", ""),
+    "refused, and scaled down": (WELL._replace(desired=1, activities=(NO_CAPACITY,)), "healthy", "2 to terminate", ""),
+    "refused, and one leaves": (LEAVING._replace(activities=(NO_CAPACITY,)), "healthy", "1 terminating", ""),
+    "abandoned, and one leaves": (
+        LEAVING._replace(activities=launching("Cancelled", 990).activities),
+        "healthy",
+        "terminating",
+        "",
+    ),
+    "refused in a refresh": (
+        WELL._replace(refreshes=REFRESHING.refreshes, activities=(NO_CAPACITY._replace(time=990),)),
+        "healthy",
+        "33 %",
+        "refuses",
+    ),
+    "refused, and the refresh has ended": (OLD._replace(activities=(NO_CAPACITY,)), "healthy", "1 to replace", "AWS refuses"),
     "no S3 yet": (launching("MidLifecycleAction", 900, RecordUnknown=True), "degraded", "launching", ""),
     "no S3": (launching("MidLifecycleAction", 600, RecordUnknown=True), "degraded", "launching", "a way to S3"),
     "no AWS": (
@@ -219,7 +237,7 @@ def test_a_wait_outlasts_a_late_change_a_single_failure_and_an_outage(monkeypatc
 def test_a_wait_gives_up_only_after_minutes_of_refused_launches(monkeypatch: pytest.MonkeyPatch) -> None:
     def refused(minutes: int) -> ClusterFacts:
         failures = [launching("Failed", 990 + 60 * minute).activities[0] for minute in range(minutes, -1, -1)]
-        return launching("Failed", 0)._replace(now=1000 + 60 * minutes, activities=tuple(failures))
+        return launching("Failed", 0)._replace(now=1000 + 60 * minutes, desired=4, activities=tuple(failures))
 
     monkeypatch.setattr(rollout_wait, "POLL_INTERVAL_SECONDS", 0)
     assert rollout_wait.wait_until_settled(iter([*map(refused, range(4)), WELL, WELL]).__next__, print, 3600) == WELL

@@ -61,3 +61,10 @@ def test_the_age_of_the_backup_is_the_youngest_that_a_member_knows_and_grows_aft
     reported = ({"Time": 950, "BackupAge": 100}, {"Time": 990, "BackupAge": 5000}, {})
     members = tuple(GroupInstance(f"i-{n}", "a", "InService", metrics=metrics) for n, metrics in enumerate(reported))
     assert cluster_health.derive_ensemble_metrics(ClusterFacts("orders", 1000, 3, members))["BackupAge"] == 150
+
+
+@pytest.mark.parametrize("listed_age", [None, 500])
+def test_the_time_without_a_backup_is_not_the_age_of_a_backup(listed_age: float | None) -> None:
+    member = GroupInstance("i-1", "a", "InService", metrics={"Time": 1000, "BackupAge": 6, "NoBackup": True})
+    facts = ClusterFacts("orders", 1000, 1, (member,), listed_backup_age=listed_age)
+    assert cluster_health.derive_ensemble_metrics(facts)["BackupAge"] == listed_age
