@@ -13,6 +13,7 @@ from tests.lab import faults
 from tests.lab.aws import BUCKET, AwsNode, open_aws_node, set_page_size
 from tests.lab.faults import ConnectionDropped, Fault, HttpResponse
 from tests.lab.iam import ApiCall
+from zkboot.aws import s3_store
 from zkboot.errors import NewerSchema, StaleState, UnknownFact
 from zkboot.model import Claim, ClusterRecord, ClusterScope, GenerationState, Report, ReportedState
 from zkboot.record import json_format
@@ -303,3 +304,10 @@ def test_a_report_at_the_place_of_another_is_unknown(found: AwsNode) -> None:
 def test_without_reports_there_are_none(found: AwsNode) -> None:
     assert records.read_reports(found.store, CLUSTER) == {}
     assert records.list_report_etags(found.store, CLUSTER) == {}
+
+
+def test_an_oversized_record_is_not_said_to_have_no_bytes(found: AwsNode, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(s3_store, "MAX_OBJECT_BYTES", 1)
+    found.region.client("s3").put_object(Bucket=BUCKET, Key=KEY, Body=b"{}")
+    with pytest.raises(UnknownFact, match="is damaged: it is empty, or far too large"):
+        records.read_record(found.store, CLUSTER)

@@ -166,8 +166,9 @@ def _load_document(body: bytes, key: str, parse_root: Callable[[JsonField], T], 
     try:
         return parse_root(JsonField("", versioned_json.parse(body, key, newest_schema)))
     except (InvalidField, ValueError) as error:
+        damage = error if body else "it is empty, or far too large"  # the store gives an oversized object no body
         raise UnknownFact(
-            f"{key} is damaged: {error}", "restore an older version (or delete the report of a terminated instance)"
+            f"{key} is damaged: {damage}", "restore an older version (or delete the report of a terminated instance)"
         ) from error
 
 

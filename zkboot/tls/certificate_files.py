@@ -30,6 +30,7 @@ def read_certificates(path: str) -> list[x509.Certificate]:
     try:
         with open(path, "rb") as file:
             content = file.read(MAX_FILE_BYTES)
+            source = f"the first MiB of {path}, which is all that zkboot reads," if file.read(1) else path
     except OSError as error:
         raise UsageError(f"{path} cannot be read: {error.strerror}", CA_FILE_ADVICE) from error
     is_utf16 = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
@@ -46,10 +47,10 @@ def read_certificates(path: str) -> list[x509.Certificate]:
         encoded = [base64.b64decode(body) for label, body in blocks if CERTIFICATE_LABEL_PATTERN.fullmatch(label)]
         parsed = [certificate for der in (encoded if blocks else [content]) for certificate in _parse_der_certificates(der)]
     except (ValueError, UnsupportedAlgorithm, x509.InvalidVersion) as error:
-        raise UsageError(f"{path} holds no certificate that zkboot can read, or a damaged one", CA_FILE_ADVICE) from error
+        raise UsageError(f"{source} holds no certificate that zkboot can read, or a damaged one", CA_FILE_ADVICE) from error
     if not parsed:
         other_content = f", but a {blocks[0][0].lower()}" if blocks else ""
-        raise UsageError(f"{path} holds no certificate{other_content}", CA_FILE_ADVICE)
+        raise UsageError(f"{source} holds no certificate{other_content}", CA_FILE_ADVICE)
     return list(dict.fromkeys(parsed))
 
 

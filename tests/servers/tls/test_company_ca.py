@@ -71,7 +71,9 @@ def test_a_ca_by_which_no_client_gets_in_is_refused(tmp_path: Path) -> None:
     ca, now = made(tmp_path, "ca", "/O=Acme/CN=Root", CA), time.time()
     (tmp_path / "empty").touch()
     (tmp_path / "cut").write_text(ca.read_text()[:300])
+    (tmp_path / "long").write_text("#\n" * (1 << 19) + ca.read_text())
     for path, at, says in (
+        (tmp_path / "long", now, "the first MiB of .* holds no certificate"),
         (tmp_path / "none", now, "cannot be read: No such file"),
         (tmp_path / "empty", now, "holds no certificate"),
         (tmp_path / "cut", now, "or a damaged one"),
