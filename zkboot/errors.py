@@ -58,6 +58,23 @@ class AccessDenied(UnknownFact):
     """AWS refuses a call, because the role or the credentials lack a permission."""
 
 
+class UnreadableObject(UnknownFact):
+    """S3 has an object, but does not deliver it until somebody acts: its KMS key is unusable, or the object is archived.
+
+    Other objects of the bucket may be readable, so a caller that can do without this object goes on.
+    """
+
+    def with_way_around(self, advice: str) -> "UnreadableObject":
+        """Return the same error with a second next step, which does not need the object."""
+        advised = type(self)(self.problem, f"{self.next_step}; {advice}")
+        advised.exit_code = self.exit_code
+        return advised
+
+
+class KeyAccessDenied(AccessDenied, UnreadableObject):
+    """The role or the credentials may not use the KMS key of an object."""
+
+
 class NoSession(UnknownFact):
     """A server runs, but has given no client session in time."""
 

@@ -14,7 +14,7 @@ from zkboot.backup.backup_location import BackupLocation
 from zkboot.backup.manifest import MANIFEST_SUFFIX, TARBALL_SUFFIX, VERIFIED_SUFFIX, Manifest
 from zkboot.backup.repository import BackupRepository
 from zkboot.backup.store import ObjectListing, Upload
-from zkboot.errors import DamagedData
+from zkboot.errors import DamagedData, UnreadableObject
 from zkboot.model import ClusterIdentity
 from zkboot.restore.node_backups import NodeBackups
 from zkboot.settings.keys import Settings
@@ -32,6 +32,7 @@ class MemoryBucket:
     def __init__(self) -> None:
         self.objects: dict[str, bytes] = {}
         self.written: dict[str, float] = {}
+        self.unreadable: set[str] = set()  # the keys of the objects whose KMS key is disabled
 
     def list(self, prefix: str, after: str = "") -> ObjectListing:
         return ObjectListing(
@@ -39,6 +40,8 @@ class MemoryBucket:
         )
 
     def get(self, key: str) -> bytes | None:
+        if key in self.unreadable:
+            raise UnreadableObject(f"{key}: KMS.DisabledException", "enable the key")
         return self.objects.get(key)
 
     def put(self, key: str, body: bytes) -> None:
@@ -53,9 +56,9 @@ class MemoryBucket:
             self.delete(key)
 
     def read(self, key: str) -> Iterator[bytes]:
-        if key not in self.objects:
+        if (body := self.get(key)) is None:
             raise DamagedData(f"{key} does not exist")
-        yield self.objects[key]
+        yield body
 
     def upload(self, key: str, size: int) -> Upload:
         raise NotImplementedError

@@ -11,7 +11,7 @@ from tests.lab import faults
 from tests.lab.aws import BUCKET, AwsNode, open_aws_node, set_page_size
 from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET, ApiCall
 from zkboot.aws.backup_bucket import MIN_PART_BYTES, S3BackupStore
-from zkboot.errors import DamagedData, StaleState, UnknownFact
+from zkboot.errors import AccessDenied, DamagedData, StaleState, UnknownFact, UnreadableObject
 from zkboot.settings.keys import Backup
 
 PREFIX = "backups/zk/"
@@ -216,3 +216,28 @@ def test_an_archive_that_a_rule_has_moved_to_glacier_is_no_lack_of_permission(fo
         pytest.raises(UnknownFact, match="aws s3api restore-object"),
     ):
         b"".join(store.read(KEY))
+
+
+@pytest.mark.parametrize(
+    ("code", "message", "advice", "is_about_this_object"),
+    [
+        ("KMS.DisabledException", "the key is disabled", "enable that KMS key again", True),
+        ("KMS.KMSInvalidStateException", "the key is pending deletion", "enable that KMS key again", True),
+        ("InvalidObjectState", "not valid for the storage class", "restore-object", True),
+        ("AccessDenied", "not authorized to perform: kms:Decrypt", "the key's policy", True),
+        ("AccessDenied", "not authorized to perform: s3:GetObject", "needs the permission s3:GetObject", False),
+        ("InvalidRequest", "any words", "zkboot asks again", False),
+    ],
+)
+def test_the_refusal_of_one_object_is_told_from_other_failures(
+    found: AwsNode, code: str, message: str, advice: str, is_about_this_object: bool
+) -> None:
+    store = backups(found)
+    store.put(KEY, b"")
+    with (
+        found.fault(lambda fault, call, carry_out: faults.error_answer(call, code, message), "s3:GetObject"),
+        pytest.raises(UnknownFact, match=advice) as refusal,
+    ):
+        store.get(KEY)
+    assert isinstance(refusal.value, UnreadableObject) == is_about_this_object
+    assert isinstance(refusal.value, AccessDenied) == (code == "AccessDenied")

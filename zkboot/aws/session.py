@@ -25,7 +25,7 @@ from zkboot import __version__
 from zkboot.aws import address_families, credentials, operator_mode, proxy
 from zkboot.aws.imds import ImdsClient
 from zkboot.aws.operator_mode import SIGNED_OUT_ERRORS
-from zkboot.errors import AccessDenied, UnknownFact
+from zkboot.errors import AccessDenied, KeyAccessDenied, UnknownFact, UnreadableObject
 from zkboot.settings.keys import Aws
 
 CONNECT_TIMEOUT_SECONDS = 2.0
@@ -48,6 +48,9 @@ AUTHENTICATION_ERROR_CODES = {
     "UnrecognizedClientException",
 }
 THROTTLING_CODES = {"RequestLimitExceeded", "SlowDown", "TooManyRequestsException", "Throttling", "ThrottlingException"}
+# S3's answers if a KMS key is disabled, is about to be deleted, or is gone.
+UNUSABLE_KEY_CODES = {"KMS.DisabledException", "KMS.KMSInvalidStateException", "KMS.NotFoundException"}
+UNUSABLE_KEY_DOCS_LINK = "docs/troubleshooting.md#a-kms-key-is-disabled"
 ENCRYPTION_RULE_DOCS_LINK = "docs/company.md#uploads-must-name-their-encryption"
 
 MISSING_CREDENTIALS_ERRORS = (
@@ -180,9 +183,9 @@ def _build_error_with_advice(problem: str, error: Exception, action: str) -> Unk
             problem, operator_mode.NETWORK_ADVICE if isinstance(error, CONNECTION_ERRORS) else operator_mode.RETRY_ADVICE
         )
     code = get_error_code(error)
-    error_class = AccessDenied if code in ACCESS_DENIED_CODES else UnknownFact
+    error_class = _choose_error_class(error, action)
     if code in ACCESS_DENIED_CODES and "explicit deny" in _describe_client_error(error):
-        denial = AccessDenied(problem, _advise_on_explicit_deny(error, action))
+        denial = error_class(problem, _advise_on_explicit_deny(error, action))
         return operator_mode.mark_as_usage_error(denial) if operator_mode.is_active() else denial
     if not operator_mode.is_active():
         return error_class(problem, _advise_on_client_error(error, action, "zkboot asks again"))
@@ -197,6 +200,15 @@ def _build_error_with_advice(problem: str, error: Exception, action: str) -> Unk
             error_class(problem, "your credentials need this permission (docs/remote.md lists the policies)")
         )
     return error_class(problem, _advise_on_client_error(error, action, operator_mode.RETRY_ADVICE))
+
+
+def _choose_error_class(error: ClientError, action: str) -> type[UnknownFact]:
+    code = get_error_code(error)
+    if action == "s3:GetObject" and is_denied_by_kms(error):
+        return KeyAccessDenied
+    if action == "s3:GetObject" and code in (*UNUSABLE_KEY_CODES, "InvalidObjectState"):
+        return UnreadableObject
+    return AccessDenied if code in ACCESS_DENIED_CODES else UnknownFact
 
 
 def is_transient(error: ClientError) -> bool:
@@ -287,6 +299,8 @@ def _advise_on_client_error(error: ClientError, action: str, retry_advice: str) 
         return (
             "a lifecycle rule has moved the object to cold storage: restore it (aws s3api restore-object), and delete that rule"
         )
+    if code in UNUSABLE_KEY_CODES:
+        return f"an administrator must enable that KMS key again: see {UNUSABLE_KEY_DOCS_LINK}"
     if is_denied_by_kms(error):
         return "the instance role needs this permission for the key, in its own policies and in the key's policy"
     if code in ACCESS_DENIED_CODES or (status == 403 and code not in AUTHENTICATION_ERROR_CODES):

@@ -2,7 +2,7 @@
 
 import time
 from collections.abc import Callable, Container, Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
 from functools import cached_property
 from itertools import zip_longest
 
@@ -24,7 +24,7 @@ from zkboot.backup.manifest import (
     start_time_from_name,
 )
 from zkboot.backup.store import ObjectListing, ObjectStore, ReadOnlyStore, original_write_time
-from zkboot.errors import AccessDenied, DamagedData, UnknownFact, ZkbootError
+from zkboot.errors import AccessDenied, DamagedData, UnknownFact, UnreadableObject, ZkbootError
 from zkboot.settings.keys import Settings
 from zkboot.steps import step
 from zkboot.text import escape_unprintable, format_time
@@ -121,7 +121,7 @@ class BackupRepository:
     def _read_marker_time(self, key: str) -> float:
         try:
             return float(versioned_json.parse_or_empty(self.store.get(key), SCHEMA)["at"])
-        except (DamagedData, ValueError, LookupError, TypeError):
+        except (DamagedData, UnreadableObject, ValueError, LookupError, TypeError):
             return 0.0
 
     def list_backups(self) -> Catalogue:
@@ -223,12 +223,16 @@ class BackupRepository:
             if cluster_id in (None, manifest.cluster_id) or entry.name in adopted_names:
                 yield entry, manifest
 
-    def manifests_by_cluster_id(self) -> dict[str, list[Manifest]]:
-        """Return the manifests of each cluster that has written here, newest first. Imports belong to no cluster."""
+    def manifests_by_cluster_id(self, stop_at_unreadable: bool = False) -> dict[str, list[Manifest]]:
+        """Return the manifests of each cluster that has written here, newest first. Imports belong to no cluster.
+
+        With `stop_at_unreadable`, a manifest that S3 refuses is no error, and the result has only the later backups.
+        """
         backups: dict[str, list[Manifest]] = {}
-        for _, manifest in self.iter_undamaged_backups(self.list_backups()):
-            if manifest.mode != IMPORT_MODE:
-                backups.setdefault(manifest.cluster_id, []).append(manifest)
+        with suppress(UnreadableObject) if stop_at_unreadable else nullcontext():
+            for _, manifest in self.iter_undamaged_backups(self.list_backups()):
+                if manifest.mode != IMPORT_MODE:
+                    backups.setdefault(manifest.cluster_id, []).append(manifest)
         return backups
 
     def write_marker(self, name: str, suffix: str, **facts: object) -> None:

@@ -164,7 +164,7 @@ def _select_backup_to_verify(options: Namespace, settings: Settings, repository:
     """Return the named backup, or else the latest one. If several clusters have backups, return the selected cluster's latest."""
     from zkboot.restore.source_selection import refuse_none_or_many_clusters
 
-    writers = {} if options.name else repository.manifests_by_cluster_id()
+    writers = {} if options.name else repository.manifests_by_cluster_id(stop_at_unreadable=options.of is None)
     if options.name or (len(writers) < 2 and options.of is None):
         return repository.read_named_or_latest_manifest(options.name, os.uname().nodename)
     cluster_id = choose_cluster_id_among_writers(options, settings, repository, writers)

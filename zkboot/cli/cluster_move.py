@@ -2,6 +2,7 @@
 
 from argparse import Namespace
 from collections.abc import Callable
+from contextlib import suppress
 
 from zkboot.backup import moved_marker
 from zkboot.backup.repository import BackupRepository
@@ -16,7 +17,7 @@ from zkboot.cli.command_support import (
     report_nothing_done_on_signal,
 )
 from zkboot.cli.request_handler import ConfirmationNeeded
-from zkboot.errors import EXIT_DONE, UnknownFact, UsageError, remaining_work_on_signal
+from zkboot.errors import EXIT_DONE, UnknownFact, UnreadableObject, UsageError, remaining_work_on_signal
 from zkboot.loop.cycle import plan_cycle
 from zkboot.model import ClusterRecord, GenerationState
 from zkboot.operator import preconditions
@@ -86,7 +87,9 @@ def _name_own_cluster(record: ClusterRecord) -> str:
 def choose_source_cluster_id(options: Namespace, repository: BackupRepository) -> str | None:
     """Like `source_cluster_id`, but `--from` needs no `--of` if an operator has marked all clusters there except one."""
     if options.place is not None and options.of is None and not options.name:
-        return active_cluster.find_only_active_cluster_id(repository) or source_cluster_id(options, repository)
+        with suppress(UnreadableObject):  # `source_cluster_id` meets it too, and gives the advice
+            if active_id := active_cluster.find_only_active_cluster_id(repository):
+                return active_id
     return source_cluster_id(options, repository)
 
 

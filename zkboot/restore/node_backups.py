@@ -97,16 +97,15 @@ class NodeBackups:
         leap = 0
         for repository in self._buckets.repositories:
             try:
-                backups = repository.iter_undamaged_backups(repository.list_backups(), cluster_id)
-                used += [(manifest.generation, manifest.epoch) for _, manifest in backups]
                 stream = replay.list_stream(repository, cluster_id, include_log_tails=True)
-            except UnknownFact:
+                if stream.metadata.listing_error and repository.stream_enabled:
+                    leap = UNREADABLE_BUCKET_GENERATIONS
+                used += [(segment.generation, epoch_of(segment.last_zxid)) for segment in stream.segments]
+                used += [(generation, 0) for generation in stream.metadata.lineage_markers]
+                for _, manifest in repository.iter_undamaged_backups(repository.list_backups(), cluster_id):
+                    used.append((manifest.generation, manifest.epoch))
+            except UnknownFact:  # what was read until then still counts
                 leap = UNREADABLE_BUCKET_GENERATIONS
-                continue
-            if stream.metadata.listing_error and repository.stream_enabled:
-                leap = UNREADABLE_BUCKET_GENERATIONS
-            used += [(segment.generation, epoch_of(segment.last_zxid)) for segment in stream.segments]
-            used += [(generation, 0) for generation in stream.metadata.lineage_markers]
         generations, epochs = zip(*used, strict=True)
         return max(generations) + leap, max(epochs) + leap * EPOCHS_PER_GENERATION
 

@@ -6,6 +6,7 @@ from zkboot.backup import moved_marker
 from zkboot.backup.catalogue import Catalogue
 from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import BackupRepository, BackupWithManifest
+from zkboot.errors import UnreadableObject
 from zkboot.operator.preconditions import CommandRefused
 from zkboot.record import store as records
 from zkboot.restore.plans import RestoreRequest
@@ -14,6 +15,8 @@ from zkboot.stream import replay
 from zkboot.stream.point_in_time import LATEST
 from zkboot.text import escape_unprintable
 from zkboot.world import World
+
+NAME_CLUSTER_ADVICE = "to use only the later backups, add --of and the cluster's id, which `zkboot backups --json` shows"
 
 
 def select_backup(
@@ -29,13 +32,17 @@ def select_backup(
         return entry, repository.read_manifest_or_mark_damaged(entry.name, node_name)
     restore_point = request.before or LATEST
     others: dict[str, list[BackupWithManifest]] = {}  # by cluster id, newest first
-    for entry, manifest in repository.iter_undamaged_backups(
-        listing, request.source_cluster_id, restore_point.may_be_after_backup
-    ):
-        if restore_point.is_after_backup(entry, manifest):
-            if manifest.cluster_id in (preferred_cluster_id, request.source_cluster_id):
-                return entry, manifest
-            others.setdefault(manifest.cluster_id, []).append((entry, manifest))
+    candidates = repository.iter_undamaged_backups(listing, request.source_cluster_id, restore_point.may_be_after_backup)
+    try:
+        for entry, manifest in candidates:
+            if restore_point.is_after_backup(entry, manifest):
+                if manifest.cluster_id in (preferred_cluster_id, request.source_cluster_id):
+                    return entry, manifest
+                others.setdefault(manifest.cluster_id, []).append((entry, manifest))
+    except UnreadableObject as error:
+        if not others or preferred_cluster_id:  # the unreadable backup may be the wanted one
+            raise
+        raise error.with_way_around(NAME_CLUSTER_ADVICE) from error
     if not listing.entries:
         raise refuse_none_or_many_clusters(repository, {}, "")
     if len(others) != 1:
@@ -84,7 +91,12 @@ def find_default_cluster_id(world: World, repository: BackupRepository, settings
 
 def find_only_cluster_id(repository: BackupRepository) -> str:
     """Return the id of the only cluster with backups in the repository. Raises CommandRefused if there are none or several."""
-    writers = repository.manifests_by_cluster_id()
+    try:
+        writers = repository.manifests_by_cluster_id()
+    except UnreadableObject as error:
+        if not repository.manifests_by_cluster_id(stop_at_unreadable=True):
+            raise
+        raise error.with_way_around(NAME_CLUSTER_ADVICE) from error
     if len(writers) != 1:
         raise refuse_none_or_many_clusters(repository, writers, "")
     return next(iter(writers))

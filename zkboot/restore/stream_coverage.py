@@ -12,7 +12,7 @@ from typing import NamedTuple, TypeVar
 
 from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import BackupRepository, BackupWithManifest
-from zkboot.errors import ZkbootError
+from zkboot.errors import UnreadableObject, ZkbootError
 from zkboot.stream import cutoff_search, reach, replay, search
 from zkboot.stream.point_in_time import LATEST, RestoreChain, RestorePoint, describe_gap
 from zkboot.stream.replay import Span, Stream
@@ -47,7 +47,7 @@ def find_stream_coverage(repository: BackupRepository, cluster_id: str, since: R
     """
     restorable = search.find_restore_chain(repository, LATEST, cluster_id)
     end = _extend_past_gap(restorable)
-    routes = _find_routes_to(repository, cluster_id, end)
+    routes, unread_names = _find_routes_to(repository, cluster_id, end, since)
     if not routes:
         return StreamCoverage(restorable)
     backups = list(routes)
@@ -63,12 +63,12 @@ def find_stream_coverage(repository: BackupRepository, cluster_id: str, since: R
     ]
     gaps = [gap for gap in gaps if since.is_reached_at(gap.last_zxid, gap.ended_at or inf)]
     of_gaps = {manifest for gap in gaps for manifest in _iter_backups_of_gap(backups, gap)}
-    related_names = {entry.name for entry, _ in backups}
+    related_names = {*unread_names, *(entry.name for entry, _ in backups)}
     return StreamCoverage(
         reach.start_at(end, first_backup, stream, spans),
         tuple(gaps),
         tuple(manifest for _, manifest in backups if manifest in of_gaps),
-        backups.index(first_backup) if since == LATEST else 0,
+        len(unread_names) + backups.index(first_backup) if since == LATEST else 0,
         tuple(
             entry.name for entry in repository.list_backups().entries if entry.name not in related_names and not entry.damaged_at
         ),
@@ -100,7 +100,7 @@ def find_longest_chain(repository: BackupRepository, cluster_id: str, since: Res
     With `since`, the backup is no older than that point needs. Raises NoBackupBeforeRestorePoint, UsageError, UnknownFact.
     """
     latest = search.find_restore_chain(repository, LATEST, cluster_id)
-    routes = _find_routes_to(repository, cluster_id, latest)
+    routes, _ = _find_routes_to(repository, cluster_id, latest, since)
     gapless = [backup for backup, (stream, spans) in routes.items() if stream.truncate_at_first_gap(spans) == spans]
     if not gapless:
         return latest
@@ -131,26 +131,51 @@ def _extend_past_gap(chain: RestoreChain) -> RestoreChain:
     return extended._replace(gap_reason=describe_gap(end.zxid, newest.gap_end_zxid), warning=chain.warning)
 
 
-def _find_routes_to(repository: BackupRepository, cluster_id: str, end: RestoreChain) -> dict[BackupWithManifest, reach.Route]:
-    """Return the backups from which the end of a chain descends, even across a gap, with their routes. The oldest is first."""
+def _find_routes_to(
+    repository: BackupRepository, cluster_id: str, end: RestoreChain, since: RestorePoint
+) -> tuple[dict[BackupWithManifest, reach.Route], list[str]]:
+    """Return the backups from which the end of a chain descends, even across a gap, with their routes. The oldest is first.
+
+    The search ends at a manifest that S3 refuses, and the second result names the backups that are left unread. Raises
+    UnreadableObject if the past from `since` on may need them.
+    """
+    listing = repository.list_backups()
     usable = repository.iter_undamaged_backups(
-        repository.list_backups(),
+        listing,
         cluster_id,
         lambda entry: entry.name <= end.entry.name and not entry.drill_differed_at,
         end.stream.adopted_backup_names,
     )
-    backups = list(usable)[::-1]
+    backups: list[BackupWithManifest] = []
+    refusal = None
+    try:
+        for backup in usable:
+            backups.insert(0, backup)
+    except UnreadableObject as error:
+        refusal = error
     stream = replay.list_stream(repository, cluster_id, known_backups=[manifest for _, manifest in backups])
     end_position = Position(end.generation, end.last_zxid)
-    return {backup: route for backup in backups if (route := reach.find_route(stream, backup[1], end_position))}
+    routes = {backup: route for backup in backups if (route := reach.find_route(stream, backup[1], end_position))}
+    if refusal is None:
+        return routes, []
+    if not routes:
+        raise refusal
+    (_, oldest), route = next(iter(routes.items()))
+    if since == LATEST:
+        needs_older = any(segment.after_zxid < min(segment.last_zxid, oldest.last) for segment in route.stream.segments)
+    else:
+        needs_older = _find_backup_before(repository, cluster_id, since, list(routes)) is None
+    if needs_older:
+        raise refusal.with_way_around(f"to see only the later changes, repeat your command with --since {oldest.last + 1:#x}")
+    return routes, [entry.name for entry in listing.entries if entry.name < backups[0][0].name and not entry.damaged_at]
 
 
 def _find_backup_before(
     repository: BackupRepository, cluster_id: str, since: RestorePoint, backups: Sequence[BackupWithManifest]
 ) -> BackupWithManifest | None:
-    """Return the newest of these backups from before `since`; None if `since` is `LATEST`, or if all backups are later."""
+    """Return the newest of these backups from before `since`; None if `since` is `LATEST`, or if no backup is known to be."""
     if since != LATEST:
-        with suppress(search.NoBackupBeforeRestorePoint):
+        with suppress(search.NoBackupBeforeRestorePoint, UnreadableObject):
             name = search.find_restore_chain(repository, since, cluster_id).entry.name
             return next((backup for backup in reversed(backups) if backup[0].name <= name), None)
     return None

@@ -9,7 +9,7 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from zkboot.backup.repository import IMPORT_MODE, BackupRepository
-from zkboot.errors import DamagedData
+from zkboot.errors import DamagedData, UnreadableObject
 from zkboot.restore import past_znodes
 from zkboot.restore.subtree_diff import SEQUENTIAL_SUFFIX_PATTERN, ZnodesByPath
 from zkboot.stream.point_in_time import RestoreChain
@@ -80,7 +80,7 @@ def _find_counters_unused_since_import(
         if counter > 0 and znode.stat.czxid <= first.zxid and znode.stat.pzxid <= last_zxid:
             unskipped[path] = counter
     # Without the import there is no proof, and the counters stay high.
-    with suppress(DamagedData):
+    with suppress(DamagedData, UnreadableObject):
         if unskipped and (manifest := repository.read_manifest(first.adopted_backup)).mode == IMPORT_MODE:
             imported = past_znodes.read_subtree_from_backup(repository, manifest, top, branch=branch).znodes
             return {

@@ -6,12 +6,14 @@
 """
 
 from collections.abc import Container, Iterable, Iterator, Sequence
+from contextlib import suppress
 from itertools import islice
 from typing import NamedTuple
 
 from zkboot.backup.catalogue import Catalogue
 from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import BackupRepository, BackupWithManifest
+from zkboot.errors import UnknownFact, UnreadableObject
 from zkboot.stream import lineage_markers, replay, segments
 from zkboot.stream.point_in_time import RestoreChain, RestorePoint
 from zkboot.stream.replay import Span, Stream
@@ -54,9 +56,10 @@ def list_backups_with_stream(
         since_backup = newest[1]
         neighbours = [since_backup, *_find_next_backup(repository, listing, since_backup)]
         if segments.is_early_in_epoch(since_backup.last):  # the previous backup may spare the listing of the whole generation
-            previous = next(candidates, newest)[1]
-            if previous.generation == since_backup.generation and previous.last < since_backup.last:
-                since_backup = previous
+            with suppress(UnknownFact):
+                previous = next(candidates, newest)[1]
+                if previous.generation == since_backup.generation and previous.last < since_backup.last:
+                    since_backup = previous
         yield [newest], replay.list_stream(repository, cluster_id, since_backup, include_log_tails, neighbours)
     stream = replay.list_stream(repository, cluster_id, None, include_log_tails, neighbours)
     yield iter_candidates(stream.adopted_backup_names), stream
@@ -93,13 +96,19 @@ def build_chain(
     generation = manifest.generation
     if spans:
         generation = end.generation if end and end.zxid == last_zxid else stream.find_generation(last_zxid)
-    uploaded_at = stream.read_last_time_current(last_zxid)
-    timestamp = stream.read_timestamp(last_zxid)
+    uploaded_at = timestamp = None
+    try:
+        uploaded_at = stream.read_last_time_current(last_zxid)
+        timestamp = stream.read_timestamp(last_zxid)
+    except UnreadableObject:
+        if spans:  # otherwise the backup has all the data, and its own time counts
+            raise
     if not spans or timestamp is None:
         current_at = max(entry.complete_as_of, uploaded_at or 0.0)
     else:  # a leader whose clock is ahead must not make the data look younger than its upload
         current_at = uploaded_at or min(timestamp, stream.find_first_upload_time(last_zxid))
-    return RestoreChain(entry, manifest, generation, last_zxid, timestamp, now - current_at, "", stream, tuple(spans), now)
+    age = max(now - current_at, 0.0)  # the stream is listed after `now`, so it may have a later upload
+    return RestoreChain(entry, manifest, generation, last_zxid, timestamp, age, "", stream, tuple(spans), now)
 
 
 def make_backup_only_chain(repository: BackupRepository, backup: BackupWithManifest, now: float) -> RestoreChain:

@@ -9,7 +9,7 @@ from zkboot.backup.catalogue import BackupEntry, Catalogue
 from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import IMPORT_MODE, PARALLEL_READS, BackupRepository, BackupWithManifest
 from zkboot.backup.retention import PrunePlan
-from zkboot.errors import DamagedData, NewerSchema
+from zkboot.errors import DamagedData, NewerSchema, UnreadableObject
 from zkboot.model import Unknown
 from zkboot.restore.stream_continuity import StreamExtent
 from zkboot.text import escape_unprintable, format_duration, format_size, format_table, format_time
@@ -72,6 +72,10 @@ def load_manifests(repository: BackupRepository, backups: Catalogue) -> BackupLi
         try:
             return repository.read_manifest(entry.name)
         except (DamagedData, NewerSchema) as error:
+            return str(error)
+        except UnreadableObject as error:
+            if entry == backups.latest:  # no older backup may pass for the newest one
+                raise
             return str(error)
 
     return BackupListing(

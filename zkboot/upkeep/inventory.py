@@ -12,7 +12,7 @@ from zkboot.backup.catalogue import BackupEntry, Catalogue
 from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import BackupRepository
 from zkboot.backup.verify import LogCallback
-from zkboot.errors import DamagedData
+from zkboot.errors import DamagedData, UnreadableObject
 from zkboot.restore import drill, stream_continuity
 from zkboot.settings.loading import Settings
 from zkboot.upkeep import schedule
@@ -39,6 +39,7 @@ def list_own_backups(
     Backups of another cluster under the same prefix are left out (the cluster's name was used before, or two clusters share the
     prefix). So are backups that `should_count` rejects, such as a backup that was made without a quorum. The check goes from the
     newest backup back to the first that counts and satisfies `should_stop_at`. Older backups stay in the list unchecked.
+    After a restorable backup, the check also ends at a manifest that S3 refuses.
     """
     backups = repository.list_backups()
     identity = read_disk_identity(settings)
@@ -48,12 +49,19 @@ def list_own_backups(
         raise damage
 
     entries = list(backups.entries)
-    for entry, manifest in repository.iter_undamaged_backups(backups, on_damage=mark_and_fail):
-        is_foreign = identity is not None and manifest.cluster_id != identity.cluster_id
-        if is_foreign or not should_count(entry, manifest):
-            entries.remove(entry)
-        elif should_stop_at(entry):
-            break
+    has_restorable = False
+    try:
+        for entry, manifest in repository.iter_undamaged_backups(backups, on_damage=mark_and_fail):
+            is_foreign = identity is not None and manifest.cluster_id != identity.cluster_id
+            if is_foreign or not should_count(entry, manifest):
+                entries.remove(entry)
+            elif should_stop_at(entry):
+                break
+            elif entry.is_restorable:
+                has_restorable = True
+    except UnreadableObject:
+        if not has_restorable:
+            raise
     return backups._replace(entries=tuple(entries))
 
 

@@ -30,7 +30,9 @@ def skip_to(counter: int) -> Transaction:
     return jute.multi(jute.create("/ids/zkboot-1", counter=counter), jute.delete("/ids/zkboot-1"))._replace(session=0)
 
 
-def find_counter(folder: Path, generations: list[list[Transaction]], mode: str = IMPORT_MODE, epoch: int = 1) -> int:
+def find_counter(
+    folder: Path, generations: list[list[Transaction]], mode: str = IMPORT_MODE, epoch: int = 1, is_readable: bool = True
+) -> int:
     """Return the counter that `/ids` needs. The generations continue a backup of another cluster, which had drawn 7 numbers."""
     bucket = MemoryBucket()
     write_snapshot(folder / "version-2", make_zxid(epoch, 0))
@@ -49,7 +51,10 @@ def find_counter(folder: Path, generations: list[list[Transaction]], mode: str =
             point = RestorePoint(zxid=first + logged.index(RESTORE_POINT) + 1)
     repository = make_repository(bucket)
     chain = search.find_restore_chain(repository, point, IDENTITY.cluster_id)
-    tree = subtree_counters.with_needed_counters(repository, chain, past_znodes.read_znodes_at(repository, chain, "/ids"), "/ids")
+    past = past_znodes.read_znodes_at(repository, chain, "/ids")
+    if not is_readable:
+        bucket.unreadable.add(f"{BACKUPS_PREFIX}{backup.name}{MANIFEST_SUFFIX}")
+    tree = subtree_counters.with_needed_counters(repository, chain, past, "/ids")
     return tree["/ids"].stat.children_ever_created
 
 
@@ -80,6 +85,10 @@ def test_the_counter_after_an_import(tmp_path: Path, story: str) -> None:
 
 def test_another_cluster_may_have_drawn_numbers_after_its_backup(tmp_path: Path) -> None:
     assert find_counter(tmp_path, [[SKIP, RESTORE_POINT, DELETION]], mode="hot") == 100_007
+
+
+def test_the_counter_stays_high_if_the_import_cannot_be_read(tmp_path: Path) -> None:
+    assert find_counter(tmp_path, [[SKIP, RESTORE_POINT, DELETION]], is_readable=False) == 100_007
 
 
 def test_one_branch_is_read_without_its_siblings_but_with_the_counter_of_its_parent(tmp_path: Path) -> None:
