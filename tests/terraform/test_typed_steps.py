@@ -30,6 +30,7 @@ from tests.terraform.plans import plan_cases
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(1800)]
 
 ATTACH = "attach-a-policy-of-the-module"
+REMOVE = "remove-a-policy"
 POLICIES_PAGE = MODULE_DIR / "policies/README.md"
 NODE_ROLE = vault.node_role_arn(REGION, "zkboot-orders")
 ON_CALL_ROLE = f"arn:aws:iam::{ACCOUNT}:role/oncall"
@@ -115,7 +116,18 @@ class Reader:
         s3.put_bucket_policy(Bucket=vault.VAULT_BUCKET, Policy=json.dumps({"Statement": statements}))
 
     def attach(self, policy: str) -> None:
-        self.type(code_blocks(read_section(POLICIES_PAGE, ATTACH), "sh")[0].replace("operator", policy), as_administrator=True)
+        block = code_blocks(read_section(POLICIES_PAGE, ATTACH), "sh")[0]
+        self.type(block.replace("wanted=operator", f"wanted={policy}"), as_administrator=True)
+
+    def inline_policies(self) -> dict[str, Any]:
+        names = self.iam.list_role_policies(RoleName="oncall")["PolicyNames"]
+        return {name: self.iam.get_role_policy(RoleName="oncall", PolicyName=name)["PolicyDocument"] for name in names}
+
+    def may_read_backups(self) -> bool:
+        self.zk.region.client("s3").put_object(Bucket=BUCKET, Key="backups/orders/1.tar.gz", Body=SECRET)
+        answer = self.type("aws s3api get-object --bucket BUCKET --key backups/orders/1.tar.gz backup 2>&1 || true")
+        assert "ETag" in answer or "AccessDenied" in answer, answer
+        return "ETag" in answer
 
     def start_cluster(self, arguments: str) -> None:
         self.apply(arguments)
@@ -148,13 +160,53 @@ def test_each_policy_is_printed_as_a_document_and_attached(reader: Reader) -> No
     assert {reader.type(command).strip() for command in shown} == {outputs["policies"]["operator"]}
 
     (reader.folder / "terraform").symlink_to(MODULE_DIR)
-    for block in code_blocks(POLICIES_PAGE.read_text(), "sh"):
+    for block in code_blocks(POLICIES_PAGE.read_text().replace(read_section(POLICIES_PAGE, REMOVE), ""), "sh"):
         reader.type(block, as_administrator=True)
-    names = reader.iam.list_role_policies(RoleName="oncall")["PolicyNames"]
-    inline = [reader.iam.get_role_policy(RoleName="oncall", PolicyName=name)["PolicyDocument"] for name in names]
+    inline = reader.inline_policies().values()
     expected = (outputs["policies"]["operator"], outputs["client_policy"], *outputs["node_policies"].values())
     assert [policy for policy in expected if json.loads(policy) not in inline] == []
     assert reader.iam.list_attached_role_policies(RoleName="oncall")["AttachedPolicies"]
+
+
+def test_a_role_that_goes_back_from_rescuer_to_operator_loses_only_rescuer(reader: Reader) -> None:
+    policies = reader.apply("")["policies"]
+    others = {"zkboot-orders-eu-central-1-rescuer", "zkboot-orders-eu-west-1-client"}
+    unrelated = {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "sns:ListTopics", "Resource": "*"}]}
+    for name in others:
+        reader.iam.put_role_policy(RoleName="oncall", PolicyName=name, PolicyDocument=json.dumps(unrelated))
+    for level in ("viewer", "rescuer"):  # under the names that the manual of 0.19.0 gives them
+        name = f"zkboot-orders-eu-west-1-{level}"
+        reader.iam.put_role_policy(RoleName="oncall", PolicyName=name, PolicyDocument=policies[level])
+
+    for level in ("operator", "rescuer", "operator", "viewer"):
+        reader.attach(level)
+        assert reader.may_read_backups() == (level == "rescuer")
+        own = {f"zkboot-orders-eu-west-1-{level}": json.loads(policies[level])}
+        assert reader.inline_policies() == dict.fromkeys(others, unrelated) | own
+
+    before = reader.inline_policies()
+    (reader.folder / "terraform.tfstate").unlink()
+    with pytest.raises(AssertionError, match='Output "policies" not found'):
+        reader.attach("operator")
+    assert reader.inline_policies() == before
+
+
+def test_a_rescuer_under_a_name_of_the_administrators_choice_is_listed_and_removed(reader: Reader) -> None:
+    """Up to 0.18.0, the manual advised a managed policy, or an inline one, and named neither."""
+    rescuer = reader.apply("")["policies"]["rescuer"]
+    reader.iam.put_role_policy(RoleName="oncall", PolicyName="incidents", PolicyDocument=rescuer)
+    arn = reader.iam.create_policy(PolicyName="zkboot-rescuer", PolicyDocument=rescuer)["Policy"]["Arn"]
+    reader.iam.attach_role_policy(RoleName="oncall", PolicyArn=arn)
+    reader.attach("operator")
+
+    lists, delete, detach = code_blocks(read_section(POLICIES_PAGE, REMOVE), "sh")
+    listed = reader.type(lists, as_administrator=True)
+    assert "incidents" in listed and arn in listed
+    for command in (delete.replace("POLICY_NAME", "incidents"), detach.replace("POLICY_ARN", arn)):
+        assert reader.may_read_backups()
+        reader.type(command, as_administrator=True)
+    assert not reader.may_read_backups()
+    assert list(reader.inline_policies()) == ["zkboot-orders-eu-west-1-operator"]
 
 
 def newest_backup_has_secret(zk: Group, prefix: str) -> bool:
