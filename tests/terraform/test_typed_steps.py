@@ -237,8 +237,12 @@ def test_after_a_move_the_copies_go_on_and_only_the_former_backups_are_deleted(r
     # As docs/secrets.md says, a deleted znode is in new backups until the members are replaced.
     assert newest_backup_has_secret(zk, "backups/orders/") and not newest_backup_has_secret(zk, "backups/orders-2/")
 
-    (check,) = code_blocks(read_section(MODULE_DIR / "README.md", "delete-the-backups-that-a-move-has-left"), "sh")
-    reader.type("\n".join(re.findall(r"(?m)^aws .*", reader.type(check))), as_administrator=True)
+    write_file, check = code_blocks(read_section(MODULE_DIR / "README.md", "delete-the-backups-that-a-move-has-left"), "sh")
+    deletions = re.findall(r"(?m)^aws .*", reader.type(check))
+    (reader.folder / "before-move.json").unlink()  # as after a move by the manual of 0.18.0
+    reader.type(write_file)
+    assert re.findall(r"(?m)^aws .*", reader.type(check)) == deletions
+    reader.type("\n".join(deletions), as_administrator=True)
     assert {"/".join(key.split("/")[:2]) for key in zk.region.objects()} == {
         "control/orders",
         "backups/orders-2",
