@@ -1,4 +1,4 @@
-"""The image's bill of materials, compared with the image itself, and the statement about Jetty."""
+"""The image's bill of materials, compared with the image itself, and the statements about flaws of its jars."""
 
 import hashlib
 import json
@@ -51,7 +51,7 @@ def test_the_operator_gets_it_beside_the_manifest(image: Path, golden: Image) ->
 
 
 def test_each_statement_is_about_a_jar_of_the_image(image: Path) -> None:
-    """After an update of Jetty, the statement must be removed or made again."""
+    """After an update of a jar, its statements must be removed or made again."""
     statements = json.loads((PACKER / "files/image.openvex.json").read_text())["statements"]
     products = {product["@id"] for statement in statements for product in statement["products"]}
     assert products and products <= {one["purl"] for one in listed(image, "maven")}
