@@ -20,7 +20,8 @@ Termination
 - An instance is Terminating while a load balancer drains it, and with a termination hook then Terminating:Wait and
   Terminating:Proceed ("How lifecycle hooks work"). Guess: it leaves the group once EC2 says `terminated`.
 - A terminating instance no longer counts, so its replacement starts at once ("Unhealthy instance replacement"). For a healthy
-  instance, that is a guess.
+  instance, the source is a user's log of 2019: successors start 9 and 14 s into terminations that take about four minutes with
+  their hooks (https://github.com/awslabs/amazon-eks-ami/issues/66).
 - Scale-in chooses the zone with the most instances, and there an unprotected instance by the group's termination policies ("Work
   with Amazon EC2 Auto Scaling termination policies"). In place of AWS's default policy, the lab takes the oldest instance.
   Guess: all surplus instances go at once. Guess: an instance in Pending:Wait can be chosen, and its termination hook runs.
