@@ -25,6 +25,8 @@ Termination
 - Scale-in chooses the zone with the most instances, and there an unprotected instance by the group's termination policies ("Work
   with Amazon EC2 Auto Scaling termination policies"). In place of AWS's default policy, the lab takes the oldest instance.
   Guess: all surplus instances go at once. Guess: an instance in Pending:Wait can be chosen, and its termination hook runs.
+- An instance in Standby does not count, and no scale-in takes it ("Temporarily remove instances from your Auto Scaling group").
+  Guess: it can be terminated by its id. Unlike AWS, the lab does not let a refresh wait for it.
 - The process AZRebalance launches one more instance, and scales in once that is in service ("Rebalancing activities").
   Guess: it begins if one zone has two instances more than another, and a refresh goes first.
 - The stop or the termination of an instance in `hanging` ends only if the call has `Force` (EC2's API: StopInstances,
@@ -313,7 +315,7 @@ class AutoScaling:
             self._check_health(state)
             self._check_deadlines(state)
             self._proceed(state)
-        staying = non_terminating_instances(group)
+        staying = [state for state in non_terminating_instances(group) if state.lifecycle_state != "Standby"]
         refresh = next(iter(self.refreshes_of(group)), None)
         warm = all(self._age(state) >= self.warm_up for state in staying)
         if refresh and warm and (old := refresh.due(staying, group.desired_capacity)):

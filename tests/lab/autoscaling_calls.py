@@ -70,6 +70,15 @@ def patch_moto_autoscaling(controller: AutoScaling) -> Iterator[None]:
     def attached(backend: AutoScalingBackend, name: str, instance_ids: list[str]) -> None:
         controller.attach(get_group(backend, name), instance_ids, lambda: attach(backend, name, instance_ids))
 
+    def in_one_step(call: Callable[..., Any]) -> Callable[..., Any]:
+        """The controller must not look between the change of an instance's state and the change of the desired capacity."""
+
+        def locked(*arguments: Any) -> Any:
+            with controller.lock:
+                return call(*arguments)
+
+        return locked
+
     def detached(backend: AutoScalingBackend, name: str, arns: list[str]) -> None:
         """moto would refuse this after a replacement, because the controller registers no instance as a target."""
         group = get_group(backend, name)
@@ -105,6 +114,8 @@ def patch_moto_autoscaling(controller: AutoScaling) -> Iterator[None]:
         (AutoScalingResponse, "describe_scaling_activities", activities),
         (AutoScalingBackend, "delete_lifecycle_hook", hook_deleted),
         (AutoScalingBackend, "attach_instances", attached),
+        (AutoScalingBackend, "enter_standby_instances", in_one_step(AutoScalingBackend.enter_standby_instances)),
+        (AutoScalingBackend, "exit_standby_instances", in_one_step(AutoScalingBackend.exit_standby_instances)),
         (AutoScalingBackend, "detach_load_balancer_target_groups", detached),
         (LifecycleHook, "global_timeout", longest),
         (AutoScalingResponse, "start_instance_refresh", refresh),

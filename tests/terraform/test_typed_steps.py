@@ -278,3 +278,30 @@ def test_a_rescuer_restores_from_the_former_location(reader: Reader) -> None:
     zk.wait_serving(1)
     with ensemble.client(zk.leader().address) as client:
         assert client.exists("/kept")
+
+
+@pytest.mark.parametrize("has_failed", [False, True], ids=["before the destroy", "after a failed destroy"])
+def test_a_group_with_an_instance_in_standby_is_emptied_for_a_destroy(reader: Reader, has_failed: bool) -> None:
+    """Terraform's provider scales a group to zero, and deletes it when it is empty."""
+    zk = reader.zk
+    reader.start_cluster("")
+    reader.attach("rescuer")
+    zk.scale(3)
+    zk.wait_until(lambda: zk.in_service(3), "three are in service", LONG_TIMEOUT_SECONDS)
+    parked = zk.followers()[0]
+    enter, leave, terminate = (
+        block.replace("i-0123456789abcdef0", parked.instance_id)
+        for page, section in (("operations", "stop-one-instance"), ("uninstall", "an-instance-in-standby-stops-a-destroy"))
+        for block in code_blocks(read_section(CHECKOUT / f"docs/{page}.md", section), "sh")
+    )
+    reader.type(enter)
+    assert re.search(rf"{parked.instance_id} .*Standby", reader.type("zkboot status --cluster orders || true"))
+    if has_failed:
+        zk.scale(0)
+        zk.wait_until(lambda: len(zk.asg.instance_states) == 1, "the other two have left", LONG_TIMEOUT_SECONDS)
+        assert zk.region.lifecycle(parked) == "Standby"
+        reader.type(terminate)
+    else:
+        reader.type(leave)
+        zk.scale(0)
+    zk.wait_until(lambda: not zk.asg.instance_states, "the group is empty", LONG_TIMEOUT_SECONDS)
