@@ -165,7 +165,7 @@ def _resources_and_context(
     if service == "autoscaling" and "InstanceId" in fields:  # the resource is the instance's group
         for group in list(autoscaling_backends[ACCOUNT][region].autoscaling_groups.values()):
             if any(state.instance.id == fields["InstanceId"] for state in list(group.instance_states)):
-                return (group.arn,), {}
+                return (group.arn,), {f"aws:ResourceTag/{tag['Key']}": tag["Value"] for tag in group.tags}
     return ("*",), {}
 
 
