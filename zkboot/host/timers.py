@@ -60,7 +60,10 @@ def enable_timers_without_settings() -> str:
     """Enable systemd's timers although the settings cannot be used. Returns a message that says what was done."""
     problem = "the settings cannot be used; `zkboot config` names each problem"
     try:
-        _enable_units(_find_systemctl())
+        systemctl = _find_systemctl()
+        _enable_units(systemctl)
+        # The settings may name a port once they are corrected. systemd starts the service again until it can read them.
+        _run_command(systemctl, "enable", "--now", "--no-block", METRICS_SERVICE)
     except ZkbootError:
         return f"no server is started and no timer is enabled: {problem}"
     return f"no server is started: {problem}. Recovery checks every minute whether the settings are corrected"

@@ -131,7 +131,7 @@ def test_recovery_finds_out_when_wrong_settings_are_mended(
 ) -> None:
     settings_file.write_text("cluster = 7\n")
     assert main(["timers"]) == 2
-    assert asked(systemctl) == ENABLED[1:]
+    assert asked(systemctl) == [*ENABLED[1:], "enable --now --no-block zkboot-metrics.service"]
     err = capsys.readouterr().err
     assert err == (
         "zkboot: no server is started: the settings cannot be used; `zkboot config` names each problem. "
