@@ -42,7 +42,10 @@ class GroupPlan(NamedTuple):
     settings: Mapping[str, Any] = {}  # change the lab's own settings, table by table
     hooks: bool = True  # launch and termination hooks
     heartbeat_timeout: int = 300  # seconds, of both hooks
-    backups: tuple[float, float] = (300.0, 840.0)  # seconds from a boot to the first check of backups, and between checks
+    # Seconds from a boot to the timer's first check of backups, and between checks. The machines then also check at the end of
+    # the first boot, and when the seed asks, as the image does. None leaves the first backup to the scenario: only the timer
+    # checks, at the image's times.
+    backups: tuple[float, float] | None = None
     command: tuple[str, ...] = ZKBOOT_COMMAND
     aws_region: str = "eu-west-1"
     bucket: str = BUCKET

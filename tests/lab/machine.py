@@ -2,8 +2,9 @@
 
 At the first boot it runs what cloud-init runs: the user data's `runcmd`. Then, and at the start of every later boot, it runs
 `recover`. It runs `recover` again at each tick, and at once if the server ends although it should run, looks for a leader, or has
-another configuration. It also runs `backup --scheduled`, as often as the image's timer does. If the settings want it, `stream`
-always runs, and ends before the server.
+another configuration. It also runs `backup --scheduled` where the image starts zkboot-backup.service: by the timer, at the end of
+the first boot, and when the seed asks for the first backup. If the settings want it, `stream` always runs, and ends before the
+server.
 All processes of the machine are descendants of this process.
 The region holds the standard input: when it closes, the region has ended, and the machine loses its power.
 TERM is an orderly shutdown, which ends with `zkboot shutdown` unless the machine reboots. USR1 is a power cut.
@@ -23,6 +24,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from tests.lab import forked, node, processes
+from zkboot.upkeep import first_backup_request
 
 PR_SET_CHILD_SUBREAPER = 36  # prctl(2)
 STOP_TIMEOUT_SECONDS = 20.0  # seconds between TERM and KILL in an orderly shutdown
@@ -46,6 +48,7 @@ class Init:
         self.asked: dict[int, socket.socket] = {}  # process id -> the connection that waits for the exit code
         self.next_recover = self.next_stream = 0.0  # monotonic
         self.next_backup = time.monotonic() + self.spec["first_backup"]
+        self.requested = 0.0  # when the seed last asked for the first backup
         self.server = 0
         self.watched: tuple[float, ...] = ()  # when the files changed that the image's zkboot-watch.path names
         self.stopping = False
@@ -60,6 +63,7 @@ class Init:
         while not self.stopping:
             self.watch_server()
             self.watch_files()
+            self.watch_backup_request()
             self.start_what_is_due()
             ready, _, _ = select.select([0, wake, asking, *self.asked.values()], [], [], POLL_INTERVAL_SECONDS)
             if 0 in ready and not os.read(0, 1):
@@ -128,6 +132,20 @@ class Init:
             self.next_backup = time.monotonic() + self.spec["backup_interval"]
             self.start_zkboot(["backup", "--scheduled"], "backup")
 
+    def watch_backup_request(self) -> None:
+        """Check the backups each time the seed writes its request. With systemd, zkboot starts the unit right after the write."""
+        requested = processes.mtime_or_zero(Path(self.spec["state_dir"]) / first_backup_request.OPEN_FILE)
+        if requested and not self.spec["starts_backups"]:
+            first_backup_request.take(self.spec["state_dir"])  # so the scenario's own checks keep the members' usual order
+        elif requested and requested != self.requested:
+            self.start_backup_check()
+        self.requested = requested
+
+    def start_backup_check(self) -> None:
+        """Like systemd, ignore the order if a check is running."""
+        if self.spec["starts_backups"] and "backup" not in self.running.values() and not self.stopping:
+            self.start_zkboot(["backup", "--scheduled"], "backup")
+
     def start_zkboot(self, arguments: list[str], job: str) -> None:
         if not self.spec["forked"]:
             self.start([*self.spec["command"], *arguments], job, f"{job}.log")
@@ -173,6 +191,8 @@ class Init:
             code = os.waitstatus_to_exitcode(status)
             if (job := self.running.pop(pid, "")) and code:
                 self.say(f"{job} ended with {code}")
+            if job == "script":  # its last command is `zkboot timers`
+                self.start_backup_check()
             if connection := self.asked.pop(pid, None):
                 with connection, contextlib.suppress(BrokenPipeError):
                     connection.send(str(code).encode())

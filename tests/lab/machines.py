@@ -24,6 +24,7 @@ from zkboot.settings.keys import Backup
 CHECKOUT = Path(__file__).resolve().parents[2]
 LOG_FILES = ("cloud-init-output.log", "recover.log", "backup.log", "stream.log", "shutdown.log", "machine.log")
 VOLUME_MARKER = ".zkboot-volume"
+IMAGE_BACKUP_TIMER = (300.0, 840.0)  # the times of zkboot-backup.timer, without its random delay
 
 
 class MachineSpec(NamedTuple):
@@ -39,7 +40,7 @@ class MachineSpec(NamedTuple):
     settings: Mapping[str, Any]  # zkboot.toml, as tables
     environment: Mapping[str, str]
     recover_interval: float  # seconds between two runs of `recover`
-    backups: tuple[float, float]  # seconds from a boot to the first check of backups, and between checks
+    backups: tuple[float, float] | None  # see `GroupPlan`
 
 
 class Machine:
@@ -82,14 +83,17 @@ class Machine:
             (self.root / "bin" / name).write_text(f"#!/bin/sh\n{script}\n")
             (self.root / "bin" / name).chmod(0o755)
         (self.root / "environment.json").write_text("{}")
+        first_backup, backup_interval = site.backups or IMAGE_BACKUP_TIMER
         spec = {
             "command": self.command,
             "forked": site.forked,
             "first_boot": runcmd_script(),
             "recover_interval": site.recover_interval,
-            "first_backup": site.backups[0],
-            "backup_interval": site.backups[1],
+            "first_backup": first_backup,
+            "backup_interval": backup_interval,
+            "starts_backups": site.backups is not None and first_backup < float("inf"),
             "stream": site.settings.get("backup", {}).get("stream", Backup().stream) == "on",
+            "state_dir": node["state_dir"],
             "run_dir": node["run_dir"],
             "conf_dir": node["conf_dir"],
             "environment": self.environment,

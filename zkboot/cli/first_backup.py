@@ -1,7 +1,12 @@
-"""The end of `restore`, `reseed` and `create`, which are done only when the bucket has a backup of the new generation."""
+"""The first backup of a generation, which its seed makes.
+
+`restore`, `reseed` and `create` make it themselves, and are done only when the bucket has it. `bootstrap` and `recover` start the
+backup unit, because their cycles must go on.
+"""
 
 from argparse import Namespace
 from collections.abc import Callable
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from zkboot.cli.command_support import (
@@ -15,10 +20,11 @@ from zkboot.cli.command_support import (
 from zkboot.errors import EXIT_DONE, ZkbootError, remaining_work_on_signal
 from zkboot.host.clock import SystemClock
 from zkboot.loop.lock import hold_node_lock
+from zkboot.model import ClusterIdentity, GenerationState
 from zkboot.settings.keys import Settings
 
 if TYPE_CHECKING:
-    from zkboot.loop.cycle import CycleLogger
+    from zkboot.loop.cycle import CycleLogger, CycleResult
     from zkboot.world import World
 
 BACKUP_PREFIX_SETTING = "backup.prefix"
@@ -46,6 +52,42 @@ def start_generation_and_back_up(
         log(f"WARNING: {NO_BACKUP_YET_MESSAGE}. The backup failed: {error}")
     log(done_message or "done: the new generation serves")
     return EXIT_DONE
+
+
+def make_logger_starting_first_backup(settings: Settings, log: "CycleLogger") -> "CycleLogger":
+    """Wrap `log` so that it starts the backup unit once a cycle finds this node serving the generation that it has seeded.
+
+    That does not depend on the launch hook, which may be long over, or may still hold a member that takes writes. If the unit
+    does not take the request, because it was running already or could not list the backups, the next command starts it again.
+    """
+    from zkboot.host import timers
+    from zkboot.upkeep import first_backup_request
+
+    has_tried = False
+
+    def log_and_start_backup(result: "CycleResult") -> None:
+        nonlocal has_tried
+        log(result)
+        if has_tried or (identity := _find_seeded_generation(result)) is None:
+            return
+        has_tried = True
+        with suppress(OSError, ZkbootError):  # the repairs must go on, and the backup timers make up for it
+            if first_backup_request.write_unless_taken(settings.node.state_dir, identity):
+                timers.start_backup_check(settings)
+
+    return log_and_start_backup if settings.backup.interval else log
+
+
+def _find_seeded_generation(result: "CycleResult") -> ClusterIdentity | None:
+    """Return the generation in the cluster record, if it is created and this node serves as its seed."""
+    from zkboot.policy.cluster_view import ClusterView
+
+    observation = result.observation or result.observation_before_failure
+    view = ClusterView(observation) if observation else None
+    if view is None or view.record is None or view.record.state is not GenerationState.CREATED:
+        return None
+    is_serving_seed = view.is_seed and view.is_serving and view.quorum is not None
+    return ClusterIdentity(view.record.cluster_id, view.record.generation) if is_serving_seed else None
 
 
 def _make_first_backup(settings: Settings, log: Callable[[str], None]) -> None:

@@ -14,6 +14,7 @@ from zkboot.cli.command_support import (
     make_logger,
     run_loop_under_node_lock,
 )
+from zkboot.cli.first_backup import make_logger_starting_first_backup
 from zkboot.errors import EXIT_DONE, SettingsError
 from zkboot.host.clock import SystemClock
 from zkboot.loop.lock import hold_node_lock, is_lock_awaited
@@ -41,7 +42,7 @@ def bootstrap(options: Namespace) -> int:
         make_logger(options)(f"zkboot {__version__} sets up this instance for cluster {settings.cluster}")
         for warning in find_setting_warnings(settings):
             make_logger(options)(f"WARNING: {warning}")
-        return cycle_commands.bootstrap_node(world, settings, log)
+        return cycle_commands.bootstrap_node(world, settings, make_logger_starting_first_backup(settings, log))
 
     return run_loop_under_node_lock(options, run)
 
@@ -100,6 +101,7 @@ def recover(options: Namespace) -> int:
     def run(world: "World", settings: Settings, log: "CycleLogger") -> int:
         from zkboot.loop import cycle_commands  # only with the lock: while another command works, `recover` often starts in vain
 
+        log = make_logger_starting_first_backup(settings, log)
         return cycle_commands.recover_node(world, settings, log, lambda: is_lock_awaited(settings.node.state_dir))
 
     # The zkboot that holds the lock repairs this node already, and the timer runs again soon.

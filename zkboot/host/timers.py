@@ -14,6 +14,7 @@ from zkboot.errors import ZkbootError
 from zkboot.settings.keys import Settings, Timing
 
 BACKUP_TIMER = "zkboot-backup.timer"
+BACKUP_SERVICE = "zkboot-backup.service"
 TIMER_UNITS = ("zkboot-recover.timer", BACKUP_TIMER, "zkboot-drill.timer")
 LOGS_SERVICE = "zkboot-logs.service"
 STREAM_SERVICE = "zkboot-stream.service"
@@ -47,13 +48,19 @@ def enable_timers(settings: Settings) -> tuple[str, ...]:
     enabled = _enable_units(systemctl)
     if settings.zookeeper.metrics_port:
         _run_command(systemctl, "enable", "--now", "--no-block", METRICS_SERVICE)
-    if BACKUP_TIMER in enabled:  # no restore is possible before a cluster's first backup, and the timer would need minutes
-        _run_command(systemctl, "start", "--no-block", BACKUP_TIMER.replace(".timer", ".service"))
+    if BACKUP_TIMER in enabled:  # a backup may be due already, and the timer would need minutes
+        start_backup_check(settings)
     if interval_error:
         raise ZkbootError(
             f"the timers run, but perhaps not at the interval of timing.recover_interval: {interval_error}"
         ) from interval_error
     return enabled
+
+
+def start_backup_check(settings: Settings) -> None:
+    """Let systemd run `zkboot backup --scheduled` now, without waiting for it. Raises `ZkbootError` if systemctl cannot run."""
+    if settings.node.service == "systemd":
+        _run_command(_find_systemctl(), "start", "--no-block", BACKUP_SERVICE)
 
 
 def enable_timers_without_settings() -> str:

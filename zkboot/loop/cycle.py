@@ -53,6 +53,7 @@ class CycleResult(NamedTuple):
     record_etag: str = ""  # of the record before the decision
     warns: bool = False  # the message is logged although the node is healthy
     blocker: str = ""  # why this node has been unable to go on for a while (`zkboot.loop.blockers`)
+    observation_before_failure: Observation | None = None  # set if the action or the housekeeping has failed
 
     @property
     def log_line(self) -> str:
@@ -110,7 +111,7 @@ def attempt_cycle(world: World, settings: Settings, log: CycleLogger, allowed_ac
     except Halted as error:
         return CycleResult(observed.observation, decision._replace(action=Action.HALT), str(error))
     except ZkbootError as error:
-        return result_from_error(error)
+        return result_from_error(error)._replace(observation_before_failure=observed.observation)
 
 
 def add_blocker(world: World, settings: Settings, result: CycleResult) -> CycleResult:

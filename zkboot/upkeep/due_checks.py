@@ -71,13 +71,13 @@ def seconds_overdue_by_stream_size(repository: BackupRepository, settings: Setti
     return overdue if overdue >= 0 else None
 
 
-def reason_to_defer_backup(node: NodeFacts, backups: Catalogue, overdue: float) -> str:
+def reason_to_defer_backup(node: NodeFacts, backups: Catalogue, overdue: float, is_seeds_turn: bool = False) -> str:
     """Return why this node leaves the backup to another node, or "". Raises UnknownFact without a quorum."""
     if node.quorum is None:
         raise UnknownFact(
             "this node makes no backup: no quorum was found", "to back up this node's data anyway, run zkboot backup"
         )
-    if backups.newest_undamaged is None and is_lowest_id_follower(node):
+    if is_seeds_turn or (backups.newest_undamaged is None and is_lowest_id_follower(node)):
         return ""
     return schedule.reason_to_wait_for_other_members(node.quorum, node.server_id, max(overdue, 0.0))
 

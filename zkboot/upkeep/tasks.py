@@ -16,7 +16,7 @@ from zkboot.settings import sizing
 from zkboot.settings.loading import Settings
 from zkboot.stream.buckets import BackupBuckets
 from zkboot.text import format_duration
-from zkboot.upkeep import backup_copies, copy_ahead, due_checks, lease, prune, quarantine_cleanup, schedule
+from zkboot.upkeep import backup_copies, copy_ahead, due_checks, first_backup_request, lease, prune, quarantine_cleanup, schedule
 from zkboot.upkeep.backup_creation import create_and_verify_backup
 from zkboot.upkeep.inventory import find_stream_gap, list_own_backups, update_age_file, was_drilled
 from zkboot.upkeep.lease import try_or_log
@@ -92,6 +92,7 @@ def back_up_and_prune_if_due(
 
     First, quarantined data that is older than a verified backup is deleted. Then, if a backup is due and no other member ranks
     before this node, the node makes the backup, and deletes old backups. If no backup is due, a prune may still be due.
+    For the first backup of its generation, the seed waits for no other member. It usually leads, so that backup is never cold.
     Raises UnknownFact if it is unknown whether this node should do the work, and the errors of `create_and_verify_backup`.
     """
     backups = list_own_backups(primary, settings)
@@ -103,6 +104,9 @@ def back_up_and_prune_if_due(
     terminating = world.metadata.is_terminating()
     termination_stalled = terminating and due_checks.is_termination_stalled(world, settings, backups.listed_at)
     overdue, by_volume = compute_overdue_and_cause(primary, settings, backups, gap, termination_stalled, log)
+    is_seeds_turn = first_backup_request.take(settings.node.state_dir)
+    if is_seeds_turn:
+        settings = with_hot_backups(settings)
     if overdue < 0 and not schedule.is_verification_overdue(backups):
         log(f"no backup is due: the next one in {format_duration(-overdue)}")
         return BackupOutcome(gap, try_prune_if_due(world, primary, settings, backups, log))
@@ -110,7 +114,7 @@ def back_up_and_prune_if_due(
         log("this node makes no backup: Auto Scaling is terminating this instance")
         return BackupOutcome(gap)
     node = read_node_facts(world, settings)
-    refusal = "" if termination_stalled else due_checks.reason_to_defer_backup(node, backups, overdue)
+    refusal = "" if termination_stalled else due_checks.reason_to_defer_backup(node, backups, overdue, is_seeds_turn)
     if refusal:
         log(f"this node makes no backup now: {refusal}")
         return BackupOutcome(gap)
@@ -255,12 +259,11 @@ def run_first_backup_of_generation(world: World, buckets: BackupBuckets, setting
 
     Another node may still hold the lease for a backup of the former generation, or may be making this very backup.
     """
-    hot_settings = settings._replace(backup=settings.backup._replace(mode="hot"))
     deadline = world.clock.monotonic() + lease.LEASE_TTL_SECONDS + lease.RENEW_INTERVAL_SECONDS
     wait_logged = False
     while True:
         try:
-            return run_manual_backup(world, buckets, hot_settings, log)
+            return run_manual_backup(world, buckets, with_hot_backups(settings), log)
         except lease.LeaseTaken:
             if world.clock.monotonic() >= deadline:
                 raise
@@ -268,6 +271,10 @@ def run_first_backup_of_generation(world: World, buckets: BackupBuckets, setting
             log("waiting: another node is working on the backups")
         wait_logged = True
         world.clock.sleep(settings.timing.turn_pause)
+
+
+def with_hot_backups(settings: Settings) -> Settings:
+    return settings._replace(backup=settings.backup._replace(mode="hot"))
 
 
 def run_scheduled_drill(world: World, primary: BackupRepository, settings: Settings, log: LogCallback) -> None:

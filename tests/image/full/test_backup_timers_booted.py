@@ -8,9 +8,11 @@ import pytest
 from tests.image.full.units import list_systemd_jobs, unit_property
 from tests.lab.backups import MANIFEST_SUFFIX, backup_key_prefix, list_backup_names
 from tests.lab.full.machine import FullMachine
+from tests.lab.full.region import FullRegion
 from tests.lab.group import Group
 from tests.lab.region import BUCKET
 from tests.lab.scenario_helpers import assert_no_write_lost
+from tests.lab.settings import LONG_TIMEOUTS
 
 LONG = 300.0  # seconds
 BACKUP, DRILL = "zkboot-backup", "zkboot-drill"
@@ -78,6 +80,24 @@ def expect_well(zk: Group) -> None:
 
 def test_the_first_boot_makes_the_first_backup(zk: Group) -> None:
     zk.wait_until(lambda: list_backup_names(zk, ".verified.json"), "there is a backup before the timer has fired")
+
+
+def test_the_recovery_unit_starts_the_first_backup_of_a_cluster_whose_boot_has_halted(full_region: FullRegion) -> None:
+    marker = "/zkboot/late/cluster-id"
+    full_region.client("ssm").put_parameter(Name=marker, Value="f" * 32, Type="String")
+    zk = full_region.group(1, name="late", settings=LONG_TIMEOUTS, heartbeat_timeout=3600)
+    zk.wait_until(lambda: any(machine.said("finished at") for machine in zk.living), "cloud-init has ended", LONG)
+    (machine,) = machines(zk)
+    assert machine.said("halted: ")
+    stop_timers(zk)
+    full_region.client("ssm").delete_parameter(Name=marker)
+    zk.wait_serving(1, LONG)
+    zk.wait_until(lambda: list_backup_names(zk, ".verified.json"), "there is a backup without the timer", LONG)
+    stop_timers(zk)
+    assert unit_property(machine, f"{BACKUP}.service", "Result") == "Result=success"
+    assert machine.run("sh", "-c", "echo /var/lib/zkboot/first-backup.*").stdout == "/var/lib/zkboot/first-backup.taken\n"
+    zk.scale(0)
+    zk.wait_until(lambda: not zk.living, "the instance has ended", LONG)
 
 
 def test_a_backup_is_made_read_back_and_drilled(zk: Group, soon: None) -> None:

@@ -22,7 +22,7 @@ from zkboot.model import ClusterIdentity, Mode, ProbeResult, QuarantineEntry
 from zkboot.model.acls import ServedAcl
 from zkboot.stream import segments
 from zkboot.stream.replay import DamagedStream
-from zkboot.upkeep import backup_copies, lease, prune, schedule, tasks
+from zkboot.upkeep import backup_copies, first_backup_request, lease, prune, schedule, tasks
 from zkboot.upkeep.node_facts import data_belongs_to_cluster
 from zkboot.zookeeper.data.quarantine import Quarantine
 
@@ -155,6 +155,26 @@ def test_the_first_backup_of_a_generation_waits_for_the_lease_but_not_forever(me
         member.run(tasks.run_first_backup_of_generation)
     member.world.clock.sleep = lambda seconds: member.control.objects.clear()
     assert member.run(tasks.run_first_backup_of_generation) == [0]
+
+
+@pytest.mark.parametrize("mode", ["hot", "cold"])
+def test_a_leader_that_is_the_seed_makes_the_first_backup_out_of_turn_and_no_other(member: Member, mode: str) -> None:
+    member.configure(mode=mode, stream="off")
+    member.quorum = make_quorum(leader=1)
+    assert member.run(tasks.run_scheduled_backup) == []
+    first_backup_request.write_unless_taken(member.settings.node.state_dir, OWN)
+    assert member.run(tasks.run_scheduled_backup) == [0]
+    member.write()
+    assert member.run(tasks.run_scheduled_backup, DAY) == [0]
+    assert not member.stops
+
+
+def test_the_seed_makes_no_second_backup_if_another_member_was_faster(member: Member) -> None:
+    assert member.run(tasks.run_scheduled_backup) == [0]
+    member.write()
+    first_backup_request.write_unless_taken(member.settings.node.state_dir, OWN)
+    assert member.run(tasks.run_scheduled_backup) == [0]
+    assert not first_backup_request.write_unless_taken(member.settings.node.state_dir, OWN)
 
 
 def test_a_lease_that_another_node_has_overwritten_at_once_is_not_held() -> None:
