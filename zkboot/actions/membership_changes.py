@@ -20,6 +20,7 @@ from zkboot.actions.state_writes import (
 )
 from zkboot.errors import AccessDenied, NoSession, StaleState, UnknownFact
 from zkboot.model import Action, ClusterIdentity, Configuration, DiskState, Mode, ReplacementRequest
+from zkboot.policy.canary_choice import node_is_superseded
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.joining import must_quarantine_before_join
 from zkboot.policy.start_configuration import address_of_server, seed_only_configuration, with_self_as_observer
@@ -117,7 +118,7 @@ def list_reconfiguration_addresses(context: ActionContext) -> list[str]:
     """
     view, first = context.view, choose_reconfiguration_address(context)
     assert view.quorum is not None
-    must_go = context.observation.terminating is True or view.is_superseded_canary(context.this_instance.instance_id)
+    must_go = context.observation.terminating is True or node_is_superseded(view.observation)
     if not must_go and context.decision.action is not Action.LEAVE:
         return [first]
     return [first, *(server.address for server in (*view.serving_voters, *view.promotable_spares) if server.address != first)]

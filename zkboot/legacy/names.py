@@ -596,11 +596,12 @@ policy.terminating policy.terminating joiner=is_not_a_known_voter leave=leave_en
 policy.terminating policy.terminating stands_without_me=plan_removal_keeping_quorum to_zero=terminate_last_member
 policy.terminating policy.terminating way_out=plan_own_removal
 policy.terms legacy.policy PARAMETER
+policy.terms policy.canary_choice in_service=launch_templates_in_service is_canary
 policy.terms policy.terms ACCEPTED=SOURCE_ACCEPTED_DATA_LOSS ADOPTED=SOURCE_ADOPTED ALONE=CONDITION_AWAITING_SECOND_JOINER
 policy.terms policy.terms AS_GOOD=CONDITION_CANARY_HEALTHY NO_QUORUM=CONDITION_NO_QUORUM REGISTERED=ACTIVE_LIFECYCLE_STATES
 policy.terms policy.terms SILENT=CONDITION_SERVER_NOT_SERVING TOO_FEW=CONDITION_PREFIX_MAJORITY_LOST
 policy.terms policy.terms UNCOUNTED=LIFECYCLE_STATES_OUTSIDE_CAPACITY UNSEEN=CONDITION_NO_QUORUM_SEEN
-policy.terms policy.terms absent=unlisted_condition_name id_of=server_id_of in_service=launch_templates_in_service
+policy.terms policy.terms absent=unlisted_condition_name id_of=server_id_of
 policy.terms policy.terms majorities_meet=majorities_intersect majority=majority_of rank=election_rank
 policy.terms policy.terms target=voter_count_for_capacity tolerance=failure_tolerance too_few_at=majority_lost_condition_name
 policy.terms policy.terms unclaimed=servers_without_claim

@@ -5,6 +5,7 @@ table.py is the whole policy on one page. `ClusterView` derives the facts that t
 
 from zkboot.model import Decision, DiskState, Observation, ReportedState, Unknown
 from zkboot.policy import canary, joining, restarting_members, server_health, terminating
+from zkboot.policy.canary_choice import node_is_superseded
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.reports import build_own_report, due_report_state, observation_with_report
 from zkboot.policy.table import COMMON_RULES, ROWS, ROWS_BY_NUMBER, Row, failed_conditions_above_row
@@ -104,7 +105,7 @@ def _local_conditions(view: ClusterView) -> list[str]:
         names.append(CONDITION_NO_QUORUM_SEEN)
     if view.group is None:
         names += _previous_conditions(view, CONDITION_CANARY_SUPERSEDED)
-    elif canary.is_superseded(view):
+    elif node_is_superseded(view.observation):
         names.append(CONDITION_CANARY_SUPERSEDED)
     return names
 

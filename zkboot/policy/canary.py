@@ -1,4 +1,4 @@
-"""The decisions of the canary, the first instance with a new image or setting.
+"""The decisions of the canary, the first instance with a new image or setting. `canary_choice.py` says which one that is.
 
 Auto Scaling replaces the other members only after the canary is in service. So its server is compared with the leader's first.
 The canary has few clients yet, and so few of their watches. So its heap is judged by what the members hold.
@@ -23,16 +23,11 @@ canary into service (`dead_hosts.py`).
 """
 
 from zkboot.model import Action, CanaryComparison, Decision, GenerationState, HeapComparison, ReasonCode, Unknown
+from zkboot.policy.canary_choice import list_predecessors, node_is_canary, node_is_superseded
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.row_helpers import condition_has_lasted, make_decision
 from zkboot.policy.terminating import leave_ensemble, own_entry_even_if_unadopted, plan_own_removal
-from zkboot.policy.terms import (
-    ACTIVE_LIFECYCLE_STATES,
-    CONDITION_CANARY_HEALTHY,
-    CONDITION_CANARY_SUPERSEDED,
-    is_canary,
-    list_predecessors,
-)
+from zkboot.policy.terms import ACTIVE_LIFECYCLE_STATES, CONDITION_CANARY_HEALTHY, CONDITION_CANARY_SUPERSEDED
 from zkboot.text import format_size
 
 # The limit of the alarm `heap-filling`. While one of three members is away, each other member gets half as many watches again.
@@ -46,18 +41,14 @@ START_LIMITS_FOR_SUCCESSOR = 5
 
 def is_serving_canary(view: ClusterView) -> bool:
     """Whether this node is a canary, and its server serves as a member of a created generation."""
-    if view.record is None or view.record.state is not GenerationState.CREATED or view.group is None:
+    if view.record is None or view.record.state is not GenerationState.CREATED:
         return False
     serves = view.own_server_entry is not None and view.is_serving
-    return serves and is_canary(view.group, view.observation.me.instance_id, bool(view.observation.heap_hold))
+    return serves and node_is_canary(view.observation)
 
 
 def is_canary_under_comparison(view: ClusterView) -> bool:
-    return bool(view.observation.limits.canary) and is_serving_canary(view) and not is_superseded(view)
-
-
-def is_superseded(view: ClusterView) -> bool:
-    return view.is_superseded_canary(view.observation.me.instance_id)
+    return bool(view.observation.limits.canary) and is_serving_canary(view) and not node_is_superseded(view.observation)
 
 
 # --- compared and held
@@ -220,7 +211,7 @@ def wait_for_successor(view: ClusterView) -> Decision | None:
     Auto Scaling launches no successor while the group is complete, so the canary goes into service in the end, and the next
     refresh replaces it. It never does so in a group above its desired capacity, where Auto Scaling would terminate an old member.
     """
-    if not is_superseded(view):
+    if not node_is_superseded(view.observation):
         return None
     assert view.group is not None
     size = sum(i.lifecycle in ACTIVE_LIFECYCLE_STATES and i.id not in view.group.observers for i in view.group.instances.values())

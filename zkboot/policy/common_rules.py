@@ -1,7 +1,8 @@
 """The rules that adjust the decision of any row. `table.COMMON_RULES` gives their order, and says what each does."""
 
 from zkboot.model import Action, Decision, DiskState, GenerationState, ReasonCode, Symptom
-from zkboot.policy import canary, divergence, rolling_restart
+from zkboot.policy import divergence, rolling_restart
+from zkboot.policy.canary_choice import node_is_superseded
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.member import is_waiting_in_launch_hook
 from zkboot.policy.row_helpers import condition_has_lasted, make_halt_decision
@@ -45,7 +46,8 @@ def halt_if_cluster_moved(view: ClusterView, decision: Decision) -> Decision:
 
 
 def wait_if_paused(view: ClusterView, decision: Decision) -> Decision:
-    joins_again = decision.action is Action.LEAVE and view.observation.terminating is not True and not canary.is_superseded(view)
+    must_go = view.observation.terminating is True or node_is_superseded(view.observation)
+    joins_again = decision.action is Action.LEAVE and not must_go
     if decision.action not in ACTIONS_BLOCKED_BY_PAUSE and not joins_again:
         return decision
     if view.observation.pause_notice:

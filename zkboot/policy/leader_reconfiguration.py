@@ -2,10 +2,11 @@
 
 from zkboot.model import Action, Decision, Quorum, Reconfiguration, Role, Server
 from zkboot.policy import connectivity
+from zkboot.policy.canary_choice import is_canary
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.row_helpers import as_voters, make_decision, termination_reason
 from zkboot.policy.server_health import find_quorum_critical_zone, find_spare_to_balance_zones, group_is_stable
-from zkboot.policy.terms import failure_tolerance, is_canary, majority_of
+from zkboot.policy.terms import failure_tolerance, majority_of
 
 
 def describe_delayed_termination(view: ClusterView) -> str:

@@ -23,12 +23,11 @@ from zkboot.model import (
     Server,
     Unknown,
 )
+from zkboot.policy.canary_choice import is_superseded
 from zkboot.policy.terms import (
     ACTIVE_LIFECYCLE_STATES,
     LIFECYCLE_STATES_OUTSIDE_CAPACITY,
-    is_canary,
     server_id_of,
-    template_is_superseded,
     unlisted_condition_name,
     voter_count_for_capacity,
 )
@@ -303,18 +302,7 @@ class NodeView:
         )
 
     def is_superseded_canary(self, instance_id: str) -> bool:
-        """Whether that instance is a canary whose group wants another launch template, or no instance (`zkboot.policy.canary`).
-
-        A node knows only its own group's launch template, and only its own hold. A generation that begins needs every instance.
-        """
-        is_held = instance_id == self.observation.me.instance_id and bool(self.observation.heap_hold)
-        return (
-            self.group is not None
-            and is_canary(self.group, instance_id, is_held)
-            and (instance_id in self.observer_group_instances) == self.is_in_observer_group
-            and (self.record is None or self.record.state is GenerationState.CREATED)
-            and (self.group.desired == 0 or template_is_superseded(self.group, instance_id))
-        )
+        return is_superseded(self.observation, instance_id)
 
     @cached_property
     def registered_instances(self) -> tuple[Instance, ...]:

@@ -34,6 +34,7 @@ from zkboot.policy import (
     server_health,
     terminating,
 )
+from zkboot.policy.canary_choice import node_is_superseded
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.row_helpers import condition_has_lasted
 from zkboot.policy.terms import CONDITION_SERVER_STUCK
@@ -210,7 +211,7 @@ ROWS = name_rows(
         when(
             (
                 "this node is a canary, and its group has got another launch template or is scaled to zero",
-                lambda view: canary.is_superseded(view),
+                lambda view: node_is_superseded(view.observation),
             ),
             (
                 "this node is no member, or the ensemble keeps a quorum without it",

@@ -1,6 +1,7 @@
 """The decisions of an instance that Auto Scaling is terminating."""
 
 from zkboot.model import Action, Decision, DiskState, GenerationState, Reconfiguration, Role, Server, Unknown
+from zkboot.policy.canary_choice import stays_for_canary
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.leader_reconfiguration import decide_next_reconfiguration, find_due_reconfiguration
 from zkboot.policy.row_helpers import (
@@ -10,15 +11,7 @@ from zkboot.policy.row_helpers import (
     make_decision,
     termination_reason,
 )
-from zkboot.policy.terms import (
-    CONDITION_LEFT_ENSEMBLE,
-    CONDITION_NO_QUORUM,
-    CONDITION_WAITING,
-    instances_in_same_group,
-    instances_in_service,
-    is_canary,
-    majority_of,
-)
+from zkboot.policy.terms import CONDITION_LEFT_ENSEMBLE, CONDITION_NO_QUORUM, CONDITION_WAITING, majority_of
 
 
 def termination_may_continue(view: ClusterView) -> bool:
@@ -35,22 +28,12 @@ def termination_may_continue(view: ClusterView) -> bool:
         own_entry = own_entry_even_if_unadopted(view)
         if own_entry is None or going_to_zero:
             return True
-        return plan_own_removal(view, own_entry) is not None and not would_leave_only_canaries(view)
+        return plan_own_removal(view, own_entry) is not None and not stays_for_canary(view.group, view.observation.me.instance_id)
     return (
         going_to_zero
         and view.observation.quorum is None
         and condition_has_lasted(view, CONDITION_NO_QUORUM, view.observation.limits.staleness)
     )
-
-
-def would_leave_only_canaries(view: ClusterView) -> bool:
-    """Whether no instance of the voters' group is in service, and a canary has yet to show that it can replace this member."""
-    assert view.group is not None
-    own = view.group.instances.get(view.observation.me.instance_id)
-    if own is None or view.is_in_observer_group or instances_in_service(view.group, own.id):
-        return False
-    successors = (i for i in instances_in_same_group(view.group, own.id) if i.template != own.template)
-    return any(is_canary(view.group, successor.id) for successor in successors)
 
 
 def quorum_survives_termination(view: ClusterView) -> bool:

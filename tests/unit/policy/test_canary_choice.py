@@ -7,7 +7,7 @@ import pytest
 
 from zkboot.actions.membership_changes import abandon_launch_hook
 from zkboot.model import Action, Decision, Group, Instance
-from zkboot.policy.terms import is_canary, template_is_superseded
+from zkboot.policy.canary_choice import is_canary, template_is_superseded
 
 OLD, NEW, OTHER = "lt-1:1", "lt-1:2", "lt-2:1"
 
