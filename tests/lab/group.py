@@ -89,8 +89,8 @@ class Group:
         self.region.client("autoscaling").update_auto_scaling_group(AutoScalingGroupName=self.plan.name, LaunchTemplate=named)
 
     def refresh(self, **preferences: Any) -> None:
-        """Start an instance refresh to the newest version of the launch template."""
-        wanted = {"MinHealthyPercentage": 100, **preferences}
+        """Start an instance refresh to the newest version of the launch template. Like the module's, it skips that version."""
+        wanted = {"MinHealthyPercentage": 100, "SkipMatching": True, **preferences}
         self.region.client("autoscaling").start_instance_refresh(AutoScalingGroupName=self.plan.name, Preferences=wanted)
 
     def cancel_refresh(self) -> None:

@@ -2,8 +2,9 @@
 
 - With the stack's healthy percentages of 100 and 110, an old instance is terminated only when a new one is in service and has
   warmed up (API: RefreshPreferences). Guess: one new instance is launched at a time, without a wait for the last termination.
-- Instances of the wanted version are skipped, and nothing is replaced during a checkpoint's delay ("Replace Auto Scaling
-  instances based on an instance refresh").
+- Each instance that the group has at the start is replaced. Only with `SkipMatching`, which is off by default, those of the
+  wanted version are skipped (API: RefreshPreferences).
+- Nothing is replaced during a checkpoint's delay ("Replace Auto Scaling instances based on an instance refresh").
 - The oldest outdated instance of the fullest zone goes first. AWS follows the group's termination policies instead ("Control
   which Auto Scaling instances terminate during scale in").
 - Guess: a new instance is launched in a zone with an old one. With `refresh_ignores_zones`, the launch does not know which
@@ -49,6 +50,7 @@ class InstanceRefresh:
         self.replaced = 0
         self._wanted = wanted
         self._versions = versions
+        self._never_skipped = set() if preferences.get("SkipMatching") else {state.instance.id for state in staying}
         self._total = len(self._outdated(staying))
         self._checkpoints = [int(percentage) for percentage in preferences.get("CheckpointPercentages", ())]
         self._delay = float(preferences.get("CheckpointDelay", 3600 if self._checkpoints else 0))
@@ -106,4 +108,4 @@ class InstanceRefresh:
         }
 
     def _outdated(self, staying: Sequence[InstanceState]) -> list[InstanceState]:
-        return [state for state in staying if self._versions[state.instance.id] != self._wanted]
+        return [s for s in staying if s.instance.id in self._never_skipped or self._versions[s.instance.id] != self._wanted]

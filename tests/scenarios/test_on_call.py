@@ -83,8 +83,6 @@ def test_a_full_heap_has_stopped_all_servers(zk: Group) -> None:
     (undo,) = re.findall("`zkboot (restore .*)`", type_block("full-heap.md", "zkboot delete"))
     zk.wait_until(lambda: "deleted" in run_zkboot_cli("history", "/jobs").out, "the stream has the deletion")
     assert "will need the raised heap" in run_zkboot_ok(*shlex.split(undo), "--dry-run")
-    # Unlike the AWS CLI's default, the lab's refresh skips the instances that have the newest launch template.
-    zk.new_launch_template_version()
     type_block("full-heap.md", "start-instance-refresh")
     assert all("-Xmx48m" in (member.root / "run/zkboot/java.arguments").read_text() for member in zk.living)
     with ensemble.client(zk.leader().address, 30) as client:

@@ -63,6 +63,16 @@ def test_a_successor_is_in_service_before_its_predecessor_is_taken(region: Regio
     assert [refresh["InstanceRefreshId"] for refresh in refreshes(region, InstanceRefreshIds=[first])] == [first] != [second]
 
 
+@pytest.mark.parametrize("preferences", [{}, {"SkipMatching": False}], ids=["by default", "if it is off"])
+def test_without_skip_matching_an_unchanged_group_is_replaced_once(region: Region, preferences: dict[str, bool]) -> None:
+    group = in_service(region, 1)
+    (old,) = group.living
+    region.client("autoscaling").start_instance_refresh(**GROUP, Preferences={"MinHealthyPercentage": 100, **preferences})
+    let_in(region, region.wait_until(lambda: group.living[1:], "a successor is launched"))
+    region.wait_until(lambda: group.last_refresh()["Status"] == "Successful", "the refresh is over")
+    assert region.lifecycle(old) == "Terminating:Wait" and len(group.machines) == 2
+
+
 def test_an_instance_that_leaves_while_the_group_is_described_hides_no_other(region: Region) -> None:
     leaving, *staying = in_service(region, 3).living
     region.take(leaving)
