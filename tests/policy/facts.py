@@ -149,12 +149,15 @@ class Facts:
 
     @cached_property
     def canary_is_unwanted(self) -> bool:
-        """Whether this node is the canary of a created ensemble, and the group wants a third launch template or no instance."""
-        everyone = self.group.instances.values() if self.group else ()
-        known = [i.template for i in everyone if i.id == self.me or i.lifecycle == "InService"]
-        created = self.record is not None and self.record.state is GenerationState.CREATED
-        wanted = self.group is None or (self.group.desired > 0 and self.group.template in ("", *known))
-        return self.is_canary and created and not wanted
+        """Whether this node is the canary of a created ensemble, and the group wants no instance, or has changed since.
+
+        The group has not changed if its launch template is among those that it had launched up to this node.
+        """
+        if self.group is None or not self.is_canary or self.record is None or self.record.state is not GenerationState.CREATED:
+            return False
+        launches = sorted(self.group.instances.values(), key=lambda i: i.started_at)
+        up_to_me = launches[: launches.index(self.group.instances[self.me]) + 1]
+        return self.group.desired == 0 or self.group.template not in ("", *(i.template for i in up_to_me))
 
     @cached_property
     def can_be_spared(self) -> bool:

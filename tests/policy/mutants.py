@@ -519,6 +519,16 @@ HAND_MADE: tuple[Mutant, ...] = (
     helper("an unknown figure ends a canary's hold", "heap_is_known_to_suffice", lambda comparison: True),
     helper("a canary's hold never ends", "heap_is_known_to_suffice", lambda comparison: False),
     helper("a superseded canary stays", "ensemble_can_do_without_canary", nothing),
+    helper(
+        "each higher version of the group supersedes a canary",
+        "template_is_superseded",
+        lambda group, i: group.template > group.instances[i].template,
+    ),
+    helper(
+        "a version that an instance has supersedes no canary",
+        "template_is_superseded",
+        lambda group, i: group.template not in {one.template for one in group.instances.values()},
+    ),
     helper("terminated voters are always removed at once", "failure_tolerance", lambda serving, voters: -voters),
     helper("a server counts as hung by its age alone", "seconds_without_serving", lambda w: w.observation.server.age),
     helper("no condition is timed", "conditions_to_time", lambda w: ()),

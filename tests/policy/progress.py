@@ -393,7 +393,7 @@ def who_leaves_takes_the_dead_along(f: Facts, d: Decision) -> bool:
 
 @invariant()
 def an_unwanted_canary_goes_when_it_can(f: Facts, d: Decision) -> bool:
-    """A canary whose group has a third launch template leaves as soon as it can be spared, and then gives its launch up."""
+    """A canary that its group no longer wants leaves as soon as it can be spared, and then gives its launch up."""
     if not f.canary_is_unwanted or not f.can_be_spared or conflicting(f):
         return True
     return d.action is (Action.ABANDON_LAUNCH if f.place is None else Action.LEAVE)

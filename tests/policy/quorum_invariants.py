@@ -328,7 +328,7 @@ def healthy_is_created(f: Facts, d: Decision) -> bool:
 
 @invariant(Action.ABANDON_LAUNCH)
 def only_a_canary_without_a_vote_gives_its_launch_up(f: Facts, d: Decision) -> bool:
-    """The launch of an instance is ended only if it is a canary and no member, and the group wants a third launch template."""
+    """The launch of an instance is ended only if it is a canary and no member, and the group no longer wants it."""
     return f.canary_is_unwanted and f.place is None
 
 

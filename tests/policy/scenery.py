@@ -135,6 +135,21 @@ BACKUPS = (
 )
 
 
+class Versions(NamedTuple):
+    """The versions of the launch template around a canary. The defaults are those of a patch."""
+
+    members: int = 1
+    canary: int = 2
+    group: int = 2
+    has_successor: bool = False  # one instance in service has the group's version, and was launched after the canary
+
+
+VERSIONS = {
+    "no longer wanted": Versions(group=3),
+    "no longer wanted, beside its successor": Versions(group=3, has_successor=True),
+    "of a desired configuration with a newer version": Versions(group=1),
+    "of a desired configuration with an older version": Versions(members=2, canary=1),
+}
 CANARIES: dict[str, tuple[CanaryComparison | None | Unknown, float | None]] = {
     # what this turn finds, and for how long the canary was as good as the others before
     "compared for the first time": (CanaryComparison("3.9.8", "3.9.7", 0, 0), None),
@@ -149,7 +164,7 @@ CANARIES: dict[str, tuple[CanaryComparison | None | Unknown, float | None]] = {
     "held, and all need little": (CanaryComparison("3.9.7", "3.9.7", 0, 0, HeapComparison(100, "i-2", 10), 10), 100.0),
     "of other data after long": (CanaryComparison("3.9.7", "3.9.7", 0, 1), 100.0),
     "unreadable after long": (Unknown("10.0.0.1:2181 gave no session within 10 s"), 100.0),
-    "no longer wanted": (CanaryComparison("3.9.7", "3.9.7", 0, 0), 100.0),  # the group has a third launch template
+    **dict.fromkeys(VERSIONS, (CanaryComparison("3.9.7", "3.9.7", 0, 0), 100.0)),
 }
 
 
@@ -424,6 +439,16 @@ def group_of(label: str, desired: int, lives: tuple[tuple[int, str], ...], never
     return Group(desired, known, label == "known", NOW, observers=frozenset(map(instance_id, never_vote)))
 
 
+def with_versions(group: Group, versions: Versions) -> Group:
+    """Return the group with launch templates and launch times, by which this node is the canary."""
+    launches = dict.fromkeys(group.instances, (versions.members, 100.0)) | {ME.instance_id: (versions.canary, 200.0)}
+    in_service = [i.id for i in group.instances.values() if i.lifecycle == "InService" and i.id != ME.instance_id]
+    if versions.has_successor and in_service:
+        launches[in_service[-1]] = (versions.group, 300.0)
+    instances = {i: x._replace(template=f"lt-1:{launches[i][0]}", started_at=launches[i][1]) for i, x in group.instances.items()}
+    return group._replace(instances=instances, template=f"lt-1:{versions.group}")
+
+
 BACKUP: dict[str, BackupSummary | None | Unknown] = {
     "none": None,
     "behind": BackupSummary("backup-1", OLDER, 1, 0x100000005, 100.0),
@@ -585,10 +610,7 @@ def observe_among(s: Among) -> Observation:
     comparison, as_good = CANARIES.get(s.canary, (None, None))
     group = group_of(s.group, s.desired, tuple(sorted(lives)), s.never_vote)
     if s.canary != "no" and isinstance(group, Group):
-        templates = {i: "lt-1:2" if i == ME.instance_id else "lt-1:1" for i in group.instances}
-        instances = {i: x._replace(template=templates[i]) for i, x in group.instances.items()}
-        wanted = "lt-1:3" if s.canary == "no longer wanted" else "lt-1:2"
-        group = group._replace(instances=instances, template=wanted)
+        group = with_versions(group, VERSIONS.get(s.canary, Versions()))
     return Observation(
         me=ME,
         limits=LIMITS,

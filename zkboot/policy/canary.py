@@ -23,7 +23,7 @@ canary into service (`dead_hosts.py`).
 """
 
 from zkboot.model import Action, CanaryComparison, Decision, GenerationState, HeapComparison, ReasonCode, Unknown
-from zkboot.policy.canary_choice import list_predecessors, node_is_canary, node_is_superseded
+from zkboot.policy.canary_choice import is_scaled_to_zero, list_predecessors, node_is_canary, node_is_superseded
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.row_helpers import condition_has_lasted, make_decision
 from zkboot.policy.terminating import leave_ensemble, own_entry_even_if_unadopted, plan_own_removal
@@ -170,8 +170,9 @@ def wait_for_comparison(view: ClusterView) -> Decision | None:
 
 def describe_superseded(view: ClusterView) -> str:
     assert view.group is not None
-    change = "has another one" if view.group.desired else "is scaled to zero"
-    return f"{view.observation.me.instance_id} was the first with a new image or setting, and the group {change} by now"
+    own_id = view.observation.me.instance_id
+    change = "is scaled to zero" if is_scaled_to_zero(view.group, own_id) else "has another one"
+    return f"{own_id} was the first with a new image or setting, and the group {change} by now"
 
 
 def ensemble_can_do_without_canary(view: ClusterView) -> bool:

@@ -1,5 +1,7 @@
 """Which instance is a canary, and which canary is superseded. `zkboot.policy.canary` has what a canary then does."""
 
+import math
+
 from zkboot.model import ClusterRecord, GenerationState, Group, Instance, Observation
 from zkboot.policy.terms import instances_in_same_group
 
@@ -33,7 +35,7 @@ def is_superseded(observation: Observation, instance_id: str) -> bool:
         and is_canary(group, instance_id, instance_id == own_id and bool(observation.heap_hold))
         and (instance_id in group.observers) == (own_id in group.observers)
         and (not isinstance(record, ClusterRecord) or record.state is GenerationState.CREATED)
-        and (group.desired == 0 or template_is_superseded(group, instance_id))
+        and (is_scaled_to_zero(group, instance_id) or template_is_superseded(group, instance_id))
     )
 
 
@@ -41,19 +43,27 @@ def node_is_superseded(observation: Observation) -> bool:
     return is_superseded(observation, observation.me.instance_id)
 
 
+def is_scaled_to_zero(group: Group, instance_id: str) -> bool:
+    """Whether that instance's group is known to want no instance. The capacity of the observers' group is not known."""
+    return group.desired == 0 and instance_id not in group.observers
+
+
 def template_is_superseded(group: Group, instance_id: str) -> bool:
     """Whether the group has got another launch template since it launched that instance.
 
-    An older version that is still in service does not count: a refresh with a desired configuration changes the group only at
-    its end.
+    A refresh with a desired configuration launches another version too, older or newer, and changes the group only at its end.
+    So the numbers of the versions tell nothing. An earlier instance of the group's version shows that the group had it before.
     """
-    template = group.instances[instance_id].template
-    if group.template in ("", template):
+    canary = group.instances[instance_id]
+    if group.template in ("", canary.template):
         return False
-    template_id, _, version = template.partition(":")
-    wanted_id, _, wanted_version = group.template.partition(":")
-    is_newer = wanted_id == template_id and int(wanted_version) > int(version)
-    return is_newer or group.template not in launch_templates_in_service(group, instance_id)
+    same_group = instances_in_same_group(group, instance_id)
+    return not any(i.template == group.template and launch_time(i) < launch_time(canary) for i in same_group)
+
+
+def launch_time(instance: Instance) -> float:
+    """Return when EC2 last started the instance. One that EC2 does not list yet is the newest."""
+    return instance.started_at or math.inf
 
 
 def stays_for_canary(group: Group, instance_id: str) -> bool:

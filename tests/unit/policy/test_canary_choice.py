@@ -42,21 +42,53 @@ def test_observers_are_compared_only_with_their_own_group() -> None:
     assert canaries(("InService", NEW), ("InService", OTHER), ("Pending:Wait", "lt-2:2"), observers=observers) == ["i-2"]
 
 
+def group_with_canary(wanted: str, earlier: list[str], later: list[str]) -> Group:
+    """Return a group whose canary `i-canary` has NEW. The members that were launched before and after it have these templates."""
+    launches = [*((template, 100.0) for template in earlier), *((template, 300.0) for template in later)]
+    members = {
+        f"i-{n}": Instance(f"i-{n}", "", "a", "running", "InService", template, started_at=at)
+        for n, (template, at) in enumerate(launches)
+    }
+    canary = Instance("i-canary", "", "a", "running", "Pending:Wait", NEW, started_at=200.0)
+    return Group(3, members | {canary.id: canary}, True, 400.0, wanted)
+
+
 @pytest.mark.parametrize(
-    ("wanted", "in_service", "is_superseded"),
+    ("wanted", "earlier", "later", "is_superseded"),
     [
-        pytest.param(NEW, OLD, False, id="the change stands"),
-        pytest.param("", OLD, False, id="the group's launch template is unknown"),
-        pytest.param(OLD, OLD, False, id="a refresh with a desired configuration"),
-        pytest.param("lt-1:3", OLD, True, id="a rollback"),
-        pytest.param("lt-1:10", "lt-1:10", True, id="an instance of the rollback is in service already"),
-        pytest.param(OTHER, OLD, True, id="another launch template"),
+        pytest.param(NEW, [OLD], [], False, id="the change stands"),
+        pytest.param("", [OLD], [], False, id="the group's launch template is unknown"),
+        pytest.param(OLD, [OLD], [], False, id="a refresh with a desired configuration"),
+        pytest.param("lt-1:3", ["lt-1:3"], [], False, id="such a refresh to an older version"),
+        pytest.param("lt-1:3", [OLD, "lt-1:3"], [], False, id="such a refresh after half a patch"),
+        pytest.param("lt-1:3", ["lt-1:3"], [NEW], False, id="such a refresh with a sibling in service"),
+        pytest.param("lt-1:3", ["lt-1:3"], ["lt-1:3"], False, id="such a refresh while a member is stopped and started"),
+        pytest.param("lt-1:4", ["lt-1:3"], [], True, id="an apply during such a refresh"),
+        pytest.param("lt-1:3", [OLD], [], True, id="a rollback"),
+        pytest.param("lt-1:10", [], ["lt-1:10"], True, id="an instance of the rollback is in service already"),
+        pytest.param("lt-1:4", [OLD], ["lt-1:3"], True, id="two applies"),
+        pytest.param(OTHER, [OLD], [], True, id="another launch template"),
+        pytest.param(OTHER, [OLD], [OTHER], True, id="an instance of another launch template is in service already"),
     ],
 )
-def test_a_later_launch_template_supersedes_the_canary(wanted: str, in_service: str, is_superseded: bool) -> None:
-    member = Instance("i-0", "", "a", "running", "InService", in_service)
-    canary = Instance("i-1", "", "a", "running", "Pending:Wait", NEW)
-    assert template_is_superseded(Group(3, {"i-0": member, "i-1": canary}, True, 0.0, wanted), "i-1") is is_superseded
+def test_a_later_launch_template_supersedes_the_canary(
+    wanted: str, earlier: list[str], later: list[str], is_superseded: bool
+) -> None:
+    assert template_is_superseded(group_with_canary(wanted, earlier, later), "i-canary") is is_superseded
+
+
+@pytest.mark.parametrize(
+    ("instance_id", "fields", "is_superseded"),
+    [
+        pytest.param("i-0", {"lifecycle": "Terminating:Wait"}, False, id="the last old member is being terminated"),
+        pytest.param("i-canary", {"started_at": 0.0}, False, id="EC2 does not list the canary yet"),
+        pytest.param("i-0", {"lifecycle": "Pending", "started_at": 0.0}, True, id="EC2 does not list the successor yet"),
+    ],
+)
+def test_which_instance_counts_as_earlier_than_the_canary(instance_id: str, fields: dict[str, Any], is_superseded: bool) -> None:
+    group = group_with_canary("lt-1:3", ["lt-1:3"], [])
+    instances = {**group.instances, instance_id: group.instances[instance_id]._replace(**fields)}
+    assert template_is_superseded(group._replace(instances=instances), "i-canary") is is_superseded
 
 
 @pytest.mark.parametrize("waits", (True, False))
