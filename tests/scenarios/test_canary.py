@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.lab import autoscaling
 from tests.lab.group import Group
 from tests.lab.machines import Machine
 from tests.lab.region import Region
@@ -13,6 +14,7 @@ from tests.lab.scenario_helpers import (
     replace_all_machines,
     wait_for_log_line,
 )
+from tests.tools.apps.lab import NAME, hosted, records
 from tests.tools.aws_check.operating import BAD
 
 NO_SESSIONS = {"zookeeper": {"extra": BAD}, "timing": {"client_timeout": 3, "canary": 60}}
@@ -85,6 +87,36 @@ def test_canaries_that_vote_and_lead_without_sessions_leave_in_order(region: Reg
         wait_until_cancelled(zk)
     assert not set(canaries) & set(zk.living) and all(canary.said("leaves the configuration") for canary in canaries)
     assert read_cluster_record(zk)["generation"] == 1
+
+
+@pytest.mark.slow
+def test_a_refresh_whose_desired_configuration_is_an_older_version_gets_through(
+    region: Region, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    zk = region.group(0)
+    zk.new_launch_template_version()
+    zk.scale(1)
+    zk.wait_serving(1)
+    # With a desired configuration, Auto Scaling launches version 1 while the group still shows version 2.
+    monkeypatch.setattr(autoscaling, "launch_template_version", lambda group: 1)
+    zk.refresh()
+    zk.wait_until(lambda: zk.last_refresh()["Status"] == "Successful" or len(zk.machines) > 2, "the first launch has ended")
+    assert (zk.last_refresh()["Status"], len(zk.machines)) == ("Successful", 2)
+
+
+@pytest.mark.slow
+def test_dns_leads_to_the_last_old_member_while_it_stays_for_a_bad_canary(region: Region) -> None:
+    dns = hosted(region)
+    zk = region.group(1, settings={"dns": dns}, heartbeat_timeout=900)
+    zk.wait_serving(1)
+    (old,) = zk.living
+    zk.new_launch_template_version({"dns": dns, **NO_SESSIONS})
+    zk.scale(2)
+    zk.wait_until(lambda: len(zk.machines) == 2, "the canary is launched")
+    wait_for_log_line(newest_machine(zk), "not as good as the others: .* gave no session", region)
+    region.autoscaling.take(old.instance_id, decrement=True)
+    wait_for_log_line(old, "which stays until the ensemble can do without it", region)
+    assert old.address in records(region.client("route53"), dns["zone_id"])[NAME]
 
 
 @pytest.mark.slow

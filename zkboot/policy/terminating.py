@@ -77,13 +77,21 @@ def is_routine_wait_for_dns(view: ClusterView) -> bool:
 
 
 def members_to_publish_in_dns(view: ClusterView) -> tuple[Server, ...]:
-    """Return the members that get DNS records: those that are not terminating, or all members if none of those serves."""
+    """Return the members that get DNS records: those that stay, or all members if none of those serves.
+
+    A terminating member stays too while it waits for a canary, which may give no session.
+    """
     assert view.quorum is not None
     members = view.quorum.configuration.servers
     terminating_address = view.observation.me.address if view.observation.terminating is True else ""
-    staying = tuple(
-        server for server in members if server.address != terminating_address and not view.server_is_terminating(server)
-    )
+
+    def stays(server: Server) -> bool:
+        if server.address != terminating_address and not view.server_is_terminating(server):
+            return True
+        waits = view.group is not None and stays_for_canary(view.group, view.instance_id_of(server) or "")
+        return waits and not view.server_is_terminated(server)
+
+    staying = tuple(filter(stays, members))
     return staying if any(server.id in view.quorum.serving for server in staying) else members
 
 
