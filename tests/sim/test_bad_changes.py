@@ -11,6 +11,7 @@ from tests.lab.sim.bad_changes import NO_S3, NO_SESSIONS, SMALL_HEAP, BadChange,
 from tests.lab.sim.director import Director
 from tests.lab.sim.ledger import CLUSTER
 from tests.lab.sim.node import Node, NodeLink
+from tests.sim.shared import leader_last, server
 from zkboot.errors import AccessDenied
 from zkboot.loop import pause
 from zkboot.policy import canary as canary_policy
@@ -85,6 +86,33 @@ def test_a_held_canary_does_the_leaders_work(directed: Director) -> None:
     directed.wait(lambda: change.votes(spare.machine), "the spare has the dead member's vote")
     directed.wait(lambda: old[1].machine.lifecycle == "Terminating:Proceed", "the dead member's hook is completed")
     assert directed.serves(leader) and leader.machine.lifecycle == "Pending:Wait"
+
+
+def test_a_superseded_voter_stays_while_another_voter_is_stuck(directed: Director) -> None:
+    change, old = apply(directed, SMALL_HEAP)
+    (canary,) = change.list_canaries()
+    dead, stuck, _ = leader_last(old, directed)
+    directed.sim.fleet.frozen = True
+    directed.terminate(dead)
+    directed.wait(lambda: change.votes(canary.machine), "the canary has the dead member's vote")
+    stuck_server = server(stuck)
+    stuck_server.gray = "stuck"
+    change.roll_back()
+    directed.wait(lambda: not change.votes(canary.machine), "the canary has left", bad_changes.TERRAFORM_SECONDS)
+    assert not stuck_server.alive, "it leaves only after the stuck server's restart"
+
+
+def test_a_canary_keeps_its_data_if_the_quorum_ends_right_after_it_has_left(directed: Director) -> None:
+    change, old = apply(directed, SMALL_HEAP)
+    (canary,) = change.list_canaries()
+    change.roll_back()
+    directed.wait(lambda: "leaves the configuration" in canary.said, "the canary has left")
+    stop = directed.reach(canary, "before stop")
+    for node in old:
+        directed.sim.power_off(node)
+    directed.release(stop)
+    directed.run(10)
+    assert canary.machine.lifecycle == "Pending:Wait"
 
 
 def test_a_hold_outlasts_a_reboot_without_metrics_and_a_sibling_in_service(directed: Director) -> None:

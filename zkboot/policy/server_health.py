@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Mapping
 
 from zkboot.model import Action, Decision, DiskState, GenerationState, Mode, ProbeResult, Quorum, Server, ServerHealth, Symptom
+from zkboot.policy.canary_choice import node_is_superseded
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.conflicts import describe_identity_conflict, has_operator_intent
 from zkboot.policy.connectivity import find_broken_links
@@ -46,6 +47,7 @@ def list_members_to_probe(view: ClusterView) -> list[Server]:
         and (
             view.is_leader
             or view.observation.terminating is True
+            or node_is_superseded(view.observation)
             or condition_has_lasted(view, CONDITION_ONLY_FAILING_MEMBER, view.observation.limits.start)
         )
     )
