@@ -165,7 +165,7 @@ def _suggest_version(
 
     if version in history.unreachable_versions:
         path = _shorten_name(version.path)
-        yield f"No backup leads to {path} as it was {when}. For an older version, see {UNCLEAR_HISTORY_PAGE}"
+        yield f"No readable backup leads to {path} as it was {when}. For an older version, see {UNCLEAR_HISTORY_PAGE}"
         return
     show = f"zkboot show {quote_for_shell(version.path)} --before 0x{version.before_zxid:x}"
     show_line = f"As it was {when}: {hints.rewrite_text(show)}"

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import BackupRepository
-from zkboot.errors import UnknownFact
+from zkboot.errors import UnknownFact, UnreadableObject
 from zkboot.restore import past_znodes, stream_coverage
 from zkboot.restore.change_series import ChangeSeries, ZnodeEvent, find_series
 from zkboot.restore.history_undos import Undo, ZnodeVersion, list_undos
@@ -207,7 +207,7 @@ def _can_reach(repository: BackupRepository, cluster_id: str, history: ZnodeHist
     """
     try:
         chain = search.find_restore_chain(repository, RestorePoint(hex(before_zxid), zxid=before_zxid), cluster_id)
-    except search.NoBackupBeforeRestorePoint:
+    except (search.NoBackupBeforeRestorePoint, UnreadableObject):
         return False
     # Only the stream shows which transaction the first one of an epoch follows.
     is_streamed = any(span.after_zxid < before_zxid <= span.last_zxid for span in history.chain.spans)

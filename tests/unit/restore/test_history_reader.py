@@ -192,7 +192,7 @@ def test_no_command_is_offered_for_a_version_that_no_backup_leads_to(
     tmp_path: Path, logged: list[Transaction], lost: set[int], backup_sizes: tuple[int, ...]
 ) -> None:
     text = read_history_with_gaps(tmp_path, logged, lost, backup_sizes)
-    assert "No backup leads to /shop as it was" in text and "--before" not in text
+    assert "No readable backup leads to /shop as it was" in text and "--before" not in text
 
 
 @pytest.mark.parametrize(
@@ -219,4 +219,4 @@ def test_no_command_leads_to_the_data_that_an_import_has_replaced(tmp_path: Path
     bucket.put(lineage_markers.build_marker_key(STREAMS_PREFIX, IDENTITY.cluster_id, imported), b"")
     found = history_reader.read_znode_history(make_repository(bucket), IDENTITY.cluster_id, "/shop", False)
     text = history_output.format_history(found, below=False)
-    assert "No backup leads to /shop as it was" in text and "--before" not in text
+    assert "No readable backup leads to /shop as it was" in text and "--before" not in text

@@ -89,3 +89,12 @@ def test_a_deletion_in_a_gap_is_not_hidden_by_a_leader_whose_clock_is_behind(tmp
     since = RestorePoint("a time", timestamp=jute.START_TIME + 5)
     history = read_znode_history(make_repository(bucket), IDENTITY.cluster_id, "/shop", True, since)
     assert history.chain.last_zxid == next_epoch and history.deleted_in_gaps == ("/shop/a",)
+
+
+def test_an_old_change_is_shown_although_an_older_backup_cannot_be_read(tmp_path: Path) -> None:
+    bucket = fill_bucket(tmp_path, [])
+    bucket.unreadable = set(bucket.objects)
+    jute.write_log(tmp_path / "version-2", BACKED_UP, create("/shop"), set_data("/shop", b"new"), OTHER)
+    back_up_data_dir(bucket, tmp_path)
+    history = read_znode_history(make_repository(bucket), IDENTITY.cluster_id, "/shop", False)
+    assert history.events[-1].action == "changed" and "zkboot restore" not in format_history(history, below=False)
