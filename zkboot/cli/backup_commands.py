@@ -108,6 +108,8 @@ def backups(options: Namespace) -> int:
             lambda rows: make_hint_rewriter(options).rewrite_text(backup_listing.format_listing_as_text(rows)),
             backup_listing.format_listing_as_json,
         )
+    if listing.refusal:
+        raise listing.refusal
     return EXIT_FAILED if listing.has_unreadable_manifest else EXIT_DONE
 
 

@@ -9,7 +9,7 @@ from zkboot.backup.catalogue import BackupEntry, Catalogue
 from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import IMPORT_MODE, PARALLEL_READS, BackupRepository, BackupWithManifest
 from zkboot.backup.retention import PrunePlan
-from zkboot.errors import DamagedData, NewerSchema, UnreadableObject
+from zkboot.errors import DamagedData, NewerSchema, UnreadableObject, ZkbootError
 from zkboot.model import Unknown
 from zkboot.restore.stream_continuity import StreamExtent
 from zkboot.text import escape_unprintable, format_duration, format_size, format_table, format_time
@@ -27,6 +27,7 @@ class BackupListing(NamedTuple):
     listed_at: float
     stream_coverage: StreamExtent | Unknown | None = None  # after the newest verified backup with all acknowledged writes
     selected_cluster_id: str | None = None  # whose stream is shown, if several clusters have backups
+    refusal: UnreadableObject | None = None  # of an older manifest, which is unknown and not damaged
 
     @property
     def readable_backups(self) -> list[BackupWithManifest]:
@@ -68,22 +69,20 @@ def read_listing(repository: BackupRepository) -> BackupListing:
 def load_manifests(repository: BackupRepository, backups: Catalogue) -> BackupListing:
     """Read the manifests of these backups in parallel. Raises UnknownFact if the store does not answer."""
 
-    def load_manifest_or_error(entry: BackupEntry) -> Manifest | str:
+    def load_manifest_or_error(entry: BackupEntry) -> Manifest | ZkbootError:
         try:
             return repository.read_manifest(entry.name)
         except (DamagedData, NewerSchema) as error:
-            return str(error)
+            return error
         except UnreadableObject as error:
             if entry == backups.latest:  # no older backup may pass for the newest one
                 raise
-            return str(error)
+            return error
 
-    return BackupListing(
-        tuple(
-            zip(backups.entries, parallel.map_in_threads(load_manifest_or_error, backups.entries, PARALLEL_READS), strict=True)
-        ),
-        backups.listed_at,
-    )
+    results = list(parallel.map_in_threads(load_manifest_or_error, backups.entries, PARALLEL_READS))
+    manifests = (result if isinstance(result, Manifest) else str(result) for result in results)
+    refusal = next((result for result in results if isinstance(result, UnreadableObject)), None)
+    return BackupListing(tuple(zip(backups.entries, manifests, strict=True)), backups.listed_at, refusal=refusal)
 
 
 def format_listing_as_text(listing: BackupListing) -> str:

@@ -35,6 +35,8 @@ def find_deletable_backups(
         raise StaleState(f"{REFUSAL} this cluster is not restored yet", "run `zkboot status --wait` first")
     _require_own_cluster_is_active(buckets, record, former_id)
     listing = backup_listing.read_listing(repository)
+    if listing.refusal:
+        raise listing.refusal
     if unreadable := [error for _, error in listing.rows if isinstance(error, str)]:
         raise ZkbootError(f"{REFUSAL} a manifest cannot be read: {unreadable[0]}", "put its previous version back, or delete it")
     backups = listing.filter_by_cluster(former_id).readable_backups

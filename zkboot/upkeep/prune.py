@@ -127,12 +127,10 @@ def _require_readable_manifests(repository: BackupRepository, listing: BackupLis
     if listing.has_unreadable_manifest:
         errors = {entry.name: manifest for entry, manifest in listing.rows if isinstance(manifest, str)}
         commands = (f"`aws s3 rm {repository.location.url}{name}{MANIFEST_SUFFIX}`" for name in errors)
-        first_error, *others = errors.values()
-        more = f" (`zkboot backups` shows {len(others)} more)" if others else ""
-        raise ZkbootError(
-            f"no backup is deleted, because a manifest cannot be read{more}: {first_error}",
-            f"if you do not need that backup, an administrator deletes its manifest: {', '.join(commands)}",
-        )
+        advice = f"if you do not need that backup, an administrator deletes its manifest: {', '.join(commands)}"
+        if listing.refusal:
+            raise listing.refusal.with_way_around(f"until then no backup is deleted; {advice}")
+        raise ZkbootError(f"no backup is deleted, because a manifest cannot be read: {'; '.join(errors.values())}", advice)
     return listing.readable_backups
 
 

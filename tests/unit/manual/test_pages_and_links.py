@@ -89,6 +89,7 @@ RELEASED = (
     "sizing-and-cost.md",
     "sizing-and-cost.md#memory-for-the-restore-test",
     "sizing-and-cost.md#quotas",
+    "troubleshooting.md#a-kms-key-is-disabled",
     "troubleshooting.md#a-member-is-in-no-group",
     "troubleshooting.md#alarms",
     "troubleshooting.md#auto-scaling-is-suspended",

@@ -14,7 +14,8 @@ from tests.lab.stream import BACKUPS_PREFIX, STREAMS_PREFIX, make_node_backups, 
 from tests.unit.streams import SETTINGS, Cluster
 from zkboot.backup.manifest import CURRENT_SUFFIX, MANIFEST_SUFFIX, VERIFIED_SUFFIX, backup_name_at
 from zkboot.cli import backup_commands, cluster_move
-from zkboot.errors import UnreadableObject, ZkbootError
+from zkboot.cli.parser import run_command_line
+from zkboot.errors import EXIT_WAITING, UnreadableObject
 from zkboot.restore import node_backups, source_selection, stream_coverage
 from zkboot.restore.plans import RestoreRequest
 from zkboot.settings.keys import Node, Settings
@@ -154,9 +155,17 @@ def test_the_list_shows_each_refusal_beside_its_backup_unless_that_is_the_newest
         backup_listing.read_listing(cluster.repository)
 
 
+def test_the_list_ends_with_the_refusal_and_its_exit_code(
+    cluster: Rekeyed, settings: Settings, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setattr(backup_commands, "open_selected_repository", lambda _: (settings, cluster.repository))
+    assert run_command_line(["backups", "--of", "c"]) == EXIT_WAITING
+    assert cluster.names[-1] in capsys.readouterr().out
+
+
 def test_a_prune_deletes_nothing_and_names_both_ways_out(cluster: Rekeyed, settings: Settings) -> None:
     before = set(cluster.bucket.objects)
-    with pytest.raises(ZkbootError, match=r"no backup is deleted.*enable the key; if you do not need") as refusal:
+    with pytest.raises(UnreadableObject, match="enable the key; until then no backup is deleted; if you do not need") as refusal:
         prune.prune_and_merge(Mock(), cluster.repository, settings, Mock(), print)
     assert re.findall(r"aws s3 rm \S+/(\w+)", refusal.value.next_step) == cluster.names[:2]
     assert set(cluster.bucket.objects) == before
