@@ -53,6 +53,12 @@ class UnknownFact(ZkbootError):
         """Whether a retry is useless until an operator has acted."""
         return self.exit_code != EXIT_WAITING
 
+    def with_way_around(self, advice: str) -> "UnknownFact":
+        """Return the same error with a further next step, which does not need the unknown fact."""
+        advised = type(self)(self.problem, "; ".join(filter(None, (self.next_step, advice))))
+        advised.exit_code = self.exit_code
+        return advised
+
 
 class AccessDenied(UnknownFact):
     """AWS refuses a call, because the role or the credentials lack a permission."""
@@ -63,12 +69,6 @@ class UnreadableObject(UnknownFact):
 
     Other objects of the bucket may be readable, so a caller that can do without this object goes on.
     """
-
-    def with_way_around(self, advice: str) -> "UnreadableObject":
-        """Return the same error with a second next step, which does not need the object."""
-        advised = type(self)(self.problem, f"{self.next_step}; {advice}")
-        advised.exit_code = self.exit_code
-        return advised
 
 
 class KeyAccessDenied(AccessDenied, UnreadableObject):

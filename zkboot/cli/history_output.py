@@ -14,6 +14,7 @@ from zkboot.restore.change_series import ChangeSeries, ZnodeEvent
 from zkboot.restore.history_reader import ZnodeHistory
 from zkboot.restore.history_undos import Undo, ZnodeVersion
 from zkboot.restore.stream_coverage import StreamGap
+from zkboot.restore.subtree_diff import is_in_any_subtree
 from zkboot.restore.tree_usage import UsageReport
 from zkboot.stream.point_in_time import RestoreChain, describe_gap
 from zkboot.text import escape_unprintable, format_duration, format_size, format_table, format_time_with_ms, quote_for_shell
@@ -161,7 +162,7 @@ def _suggest_version(
     series: ChangeSeries | None = None,
 ) -> Iterator[str]:
     """Yield the commands that show and restore a version, as far as they can. `when` ends the words "as it was"."""
-    from zkboot.restore.subtree_restore import PROTECTED_PATHS, format_restore_command, is_in_any_subtree
+    from zkboot.restore.subtree_restore import PROTECTED_PATHS, format_restore_command
 
     if version in history.unreachable_versions:
         path = _shorten_name(version.path)

@@ -12,7 +12,7 @@ from posixpath import commonpath
 from typing import NamedTuple
 
 from zkboot.restore.session_lives import SessionLife, SessionLivesReader
-from zkboot.restore.subtree_diff import list_ancestors
+from zkboot.restore.subtree_diff import is_in_any_subtree, list_ancestors
 
 MAX_STEP_SECONDS = 10.0  # between two steps of a script; a shell loop starts a JVM for each
 RELATED_SECONDS = 600.0  # a change so shortly before a series may belong to the same mistake
@@ -137,7 +137,7 @@ class _Target(NamedTuple):
 
     def spans(self, other: "_Target") -> bool:
         """Whether the session goes through the descendants of a parent, and the other session's znodes are among these."""
-        return not self.includes_top and _is_in_subtree(other.top, self.top)
+        return not self.includes_top and is_in_any_subtree(other.top, [self.top])
 
 
 def _find_target(events: Iterable[ZnodeEvent]) -> _Target:
@@ -186,11 +186,7 @@ def _summarize(changes: list[ZnodeEvent], events: Sequence[ZnodeEvent], is_uncle
 
 def _is_taken_back(event: ZnodeEvent, top: str, restored_paths: Collection[str]) -> bool:
     """Whether a restore of the subtree undoes this later write. A new znode stays, unless a restored one takes its place."""
-    return event.path in restored_paths if event.action == "created" else _is_in_subtree(event.path, top)
-
-
-def _is_in_subtree(path: str, top: str) -> bool:
-    return top == "/" or f"{path}/".startswith(f"{top}/")
+    return event.path in restored_paths if event.action == "created" else is_in_any_subtree(event.path, [top])
 
 
 def _list_paths(events: Iterable[ZnodeEvent]) -> set[str]:

@@ -15,6 +15,7 @@ from zkboot.restore.history_undos import Undo, ZnodeVersion, list_undos
 from zkboot.restore.recursive_delete import RecursiveDelete, find_recursive_delete
 from zkboot.restore.session_lives import read_session_lives
 from zkboot.restore.stream_coverage import StreamGap
+from zkboot.restore.subtree_diff import is_in_any_subtree
 from zkboot.stream import search
 from zkboot.stream.point_in_time import LATEST, RestoreChain, RestorePoint
 from zkboot.zookeeper.file_formats.data_files import CLOSE_SESSION
@@ -225,10 +226,7 @@ def _read_backup_or_advise(
         since = stream_coverage.find_since_after_unreadable(repository, cluster_id, backup.name)
         if since is None:
             raise
-        advice = f"to see only the later changes, repeat your command with --since {since.text}"
-        advised = UnknownFact(error.problem, "; ".join(filter(None, (error.next_step, advice))))
-        advised.exit_code = error.exit_code
-        raise advised from error
+        raise error.with_way_around(f"to see only the later changes, repeat your command with --since {since.text}") from error
 
 
 def _with_undos(history: ZnodeHistory, series: ChangeSeries | None) -> ZnodeHistory:
@@ -263,7 +261,7 @@ def _select_restorable_events(
     events: Iterable[ZnodeEvent], since: RestorePoint, ephemeral_creations: set[tuple[str, int]]
 ) -> Iterator[ZnodeEvent]:
     """Yield the listed events, except those of znodes that are ephemeral, or that belong to ZooKeeper or zkboot."""
-    from zkboot.restore.subtree_restore import PROTECTED_PATHS, is_in_any_subtree
+    from zkboot.restore.subtree_restore import PROTECTED_PATHS
 
     ephemeral_paths: set[str] = set()
     for event in events:

@@ -181,6 +181,11 @@ def block_creates_while_counting(plan: SubtreePlan) -> tuple[SubtreePlan, list[A
     return plan._replace(creations=tuple(creations), acl_changes=immediate), list(unblocking.values())
 
 
+def is_in_any_subtree(name: str, roots: Iterable[str]) -> bool:
+    """Whether `name` is one of the `roots`, or a descendant of one of them."""
+    return any(name == root or name.startswith(f"{root.rstrip('/')}/") for root in roots)
+
+
 def list_ancestors(paths: Iterable[str]) -> Iterator[str]:
     """Yield each ancestor of these paths once, except the root."""
     seen = {""}

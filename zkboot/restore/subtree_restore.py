@@ -25,7 +25,7 @@ from zkboot.restore import (
     subtree_load,
 )
 from zkboot.restore.subtree_caveats import KindChange, MissingEphemeral, NewestSubtreeReader
-from zkboot.restore.subtree_diff import AclChange, SubtreePlan, ZnodesByPath
+from zkboot.restore.subtree_diff import AclChange, SubtreePlan, ZnodesByPath, is_in_any_subtree
 from zkboot.restore.subtree_load import ServerCapacity
 from zkboot.restore.subtree_writer import PlanWriter
 from zkboot.settings.loading import Settings
@@ -211,11 +211,6 @@ def znode_exists(session: Session, path: str) -> bool:
 def is_ancestor_or_in_subtree(name: str, path: str) -> bool:
     """Whether `name` is the znode `path`, one of its descendants, or one of its ancestors."""
     return name == path or is_in_any_subtree(name, [path]) or is_in_any_subtree(path, [name])
-
-
-def is_in_any_subtree(name: str, roots: Iterable[str]) -> bool:
-    """Whether `name` is one of the `roots`, or a descendant of one of them."""
-    return any(name == root or name.startswith(f"{root.rstrip('/')}/") for root in roots)
 
 
 def apply_subtree_plan(ensemble: LiveEnsemble, plan: SubtreePlan, log: Callable[[str], None]) -> None:
