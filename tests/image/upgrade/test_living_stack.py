@@ -42,6 +42,7 @@ RELEASES = {
     "0.16.0": "b7c76d6f",
     "0.17.0": "093a4556",
     "0.18.0": "48718eff",
+    "0.19.0": "65b80c64",
 }
 CLUSTER, NAME, ZONE = "upgraded", "zk.upgraded.internal", "Z0123456789ABCDEFGHIJ"
 WAIT = ("status", "--wait", "--timeout", "20m")
