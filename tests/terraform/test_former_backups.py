@@ -24,7 +24,7 @@ def list_deletions(folder: Path, before: str, now: str, failing: str = "") -> li
     require_program("jq")
     (folder / "orders").mkdir()
     (folder / "orders/before-move.json").write_text(before)
-    (command,) = code_blocks(read_section(MODULE_DIR / "README.md", "delete-the-backups-that-a-move-has-left"), "sh")
+    _, command = code_blocks(read_section(MODULE_DIR / "README.md", "delete-the-backups-that-a-move-has-left"), "sh")
     environment = os.environ | {"PARAMETER": now, "FAILING": failing}
     done = run_program("bash", "-c", f"{STAND_INS}\n{command}", cwd=folder / "orders", env=environment)
     return re.findall(r"s3://(\S+)", done.stdout)
