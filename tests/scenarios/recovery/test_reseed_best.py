@@ -95,16 +95,15 @@ def test_of_two_equal_survivors_one_seeds(region: Region) -> None:
             machine.power_cut()
         terminate_without_replacement(region, gone)
         for machine in (one, other):
+            machine.stop_at_step("before:reseed:pause")  # the other one names its choice only until the record names the seed
             machine.power_on()
-        region.wait_until(lambda: count_reseeds(one, other), "one of the two reseeds")
-        seed, left = (one, other) if count_reseeds(one) else (other, one)
+        seed = region.wait_until(lambda: next((m for m in (one, other) if m.stopped_at_step), None), "one is about to reseed")
+        left = other if seed is one else one
+        choice = wait_for_log_line(left, rf"waiting: .*{seed.instance_id} has the newest data, .* on its disk, and", region)
+        seed.thaw_zkboot()
         told = wait_for_reseed_summary(seed, region)
         assert told.reported(left) == told.zxid, "they hold the same"
-        wait_for_log_line(
-            left,
-            rf"waiting: .*{seed.instance_id} has the newest data, {told.zxid:#x} of epoch {told.epoch} on its disk, and",
-            region,
-        )
+        assert f"has the newest data, {told.zxid:#x} of epoch {told.epoch} on its disk" in choice
         wait_for_replacements(zk, 5, 2)
     assert count_reseeds(seed) == 1 and not count_reseeds(left)
     assert told.zxid in quarantined_zxids(left).values()
