@@ -535,9 +535,10 @@ class AutoScaling:
 
         Then EC2 says `terminated`, and the address is free again.
         """
-        if instance.state in ("shutting-down", "terminated"):
-            return
-        set_instance_state(instance, "shutting-down")
+        with self.lock:  # A launch holds it until the machine is on. The API lists the instance before that.
+            if instance.state in ("shutting-down", "terminated"):
+                return
+            set_instance_state(instance, "shutting-down")
         self.tell(f"{instance.id} is shutting down")
 
         def end() -> None:

@@ -6,6 +6,7 @@ import socket
 import subprocess
 import sys
 import textwrap
+import threading
 from collections import Counter
 
 import pytest
@@ -76,6 +77,27 @@ def test_a_failed_wait_names_a_machine_that_is_just_being_switched_on(region: Re
     monkeypatch.setattr(Machine, "power_on", told_before)
     machine = talking(region, 1).living[0]
     assert f"{machine}, off, no answer" in told[0]
+
+
+def test_a_termination_waits_until_the_machine_is_switched_on(region: Region, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The API lists an instance before its machine is on, so a quick caller can terminate it then."""
+    power_on, seen = Machine.power_on, list[tuple[Machine, str]]()
+
+    def terminated_before(machine: Machine) -> None:
+        if not seen:
+            caller = threading.Thread(target=region.terminate, args=(machine,))
+            caller.start()
+            caller.join(1)  # It cannot end before this launch does.
+            seen.append((machine, region.ec2_state(machine)))
+        power_on(machine)
+
+    monkeypatch.setattr(Machine, "power_on", terminated_before)
+    group = region.group(1, command=TALKS, hooks=False)
+    region.wait_until(lambda: len(group.machines) == 2, "a successor is launched")
+    ((first, state_before_power),) = seen
+    assert state_before_power == "running"
+    region.wait_until(lambda: region.ec2_state(first) == "terminated", "the first instance has ended")
+    assert not first.on
 
 
 def test_launched_instances_wait_for_their_hook_in_three_zones(region: Region) -> None:
