@@ -88,18 +88,39 @@ def test_a_held_canary_does_the_leaders_work(directed: Director) -> None:
     assert directed.serves(leader) and leader.machine.lifecycle == "Pending:Wait"
 
 
-def test_a_superseded_voter_stays_while_another_voter_is_stuck(directed: Director) -> None:
-    change, old = apply(directed, SMALL_HEAP)
+def give_canary_a_vote(directed: Director, change: BadChange, old: list[Node]) -> list[Node]:
+    """Terminate an old follower, which gets no successor. Return the other old members, the leader last."""
     (canary,) = change.list_canaries()
-    dead, stuck, _ = leader_last(old, directed)
+    dead, *living = leader_last(old, directed)
     directed.sim.fleet.frozen = True
     directed.terminate(dead)
     directed.wait(lambda: change.votes(canary.machine), "the canary has the dead member's vote")
-    stuck_server = server(stuck)
-    stuck_server.gray = "stuck"
+    return living
+
+
+@pytest.mark.parametrize("leaders_fault", ("", "overloaded"), ids=("a sound leader", "an overloaded leader"))
+def test_a_superseded_voter_stays_while_another_voter_is_stuck(directed: Director, leaders_fault: str) -> None:
+    change, old = apply(directed, SMALL_HEAP)
+    (canary,) = change.list_canaries()
+    stuck_server, leader = map(server, give_canary_a_vote(directed, change, old))
+    stuck_server.gray, leader.gray = "stuck", leaders_fault
     change.roll_back()
     directed.wait(lambda: not change.votes(canary.machine), "the canary has left", bad_changes.TERRAFORM_SECONDS)
     assert not stuck_server.alive, "it leaves only after the stuck server's restart"
+
+
+@pytest.mark.parametrize("defect", (SMALL_HEAP, NO_SESSIONS))
+@pytest.mark.parametrize("role", ("spare", "voter", "voter beside a sound leader"))
+def test_a_superseded_canary_goes_although_old_members_are_overloaded(directed: Director, defect: str, role: str) -> None:
+    change, old = apply(directed, defect)
+    (canary,) = change.list_canaries()
+    if role != "spare":
+        old = give_canary_a_vote(directed, change, old)
+    for node in old[:-1] if role == "voter beside a sound leader" else old:
+        server(node).gray = "overloaded"
+    change.roll_back()
+    directed.wait(lambda: canary.machine.lifecycle != "Pending:Wait", "its launch has ended", bad_changes.TERRAFORM_SECONDS)
+    assert canary.machine.lifecycle != "InService" and not change.votes(canary.machine)
 
 
 def test_a_canary_keeps_its_data_if_the_quorum_ends_right_after_it_has_left(directed: Director) -> None:

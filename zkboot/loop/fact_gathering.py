@@ -152,7 +152,8 @@ def observe_cluster(world: World, settings: Settings, node_state: NodeState) -> 
             return observe_cluster(world, settings, node_state)
     observation = add_reports_if_tls_change_due(world, settings, recheck_unresponsive_server(world, observation))
     record_restart_due(node_state, ClusterView(observation))
-    observation = add_backup_if_relevant(world, add_member_health_probes(world, ClusterView(observation), server_stats))
+    observation = add_member_health_probes(world, node_state, ClusterView(observation), server_stats)
+    observation = add_backup_if_relevant(world, observation)
     if needs_dns_lookup(ClusterView(observation)):
         observation = observation._replace(
             listed_in_dns=read_or_unknown(lambda: world.dns.follow_stack().resolves_to(me.address))

@@ -41,6 +41,7 @@ class NodeStateFields(TypedDict, total=False):
     restarts: int  # how often zkboot has restarted the running server since it last served in a quorum
     starts: int  # how many starts have followed each other within `timing.start_limit`
     pulse: dict[str, Any]  # the fields of the last health probe; {} if there was none
+    late_pulses: dict[str, dict[str, Any]]  # by server id, the last cycle's probes of other members that have timed out
     cures: int  # how often the server was restarted for a recent symptom
     tries: int  # the attempts to start the server since it last served
     acl_restarts: list[str]  # some of the znodes with unreadable ACLs for which the server was restarted as the leader
@@ -82,7 +83,15 @@ class NodeStateFields(TypedDict, total=False):
 
 
 def last_health_probe(state: NodeStateFields) -> ProbeResult | None:
-    fields = state.get("pulse", {})
+    return _parse_probe(state.get("pulse", {}))
+
+
+def last_timed_out_peer_probes(state: NodeStateFields) -> dict[int, ProbeResult]:
+    stored = state.get("late_pulses", {})
+    return {int(server_id): probe for server_id, fields in stored.items() if (probe := _parse_probe(fields))}
+
+
+def _parse_probe(fields: Mapping[str, Any]) -> ProbeResult | None:
     return ProbeResult(**fields) if fields.keys() == set(ProbeResult._fields) else None
 
 

@@ -8,7 +8,7 @@ from contextlib import suppress
 
 from zkboot import parallel
 from zkboot.errors import UnknownFact
-from zkboot.loop.node_state import NodeState, last_health_probe
+from zkboot.loop.node_state import NodeState, last_health_probe, last_timed_out_peer_probes
 from zkboot.model import SERVING_MODES, Action, Decision, Observation, ProbeResult, ServerHealth, ServerProcess, Symptom
 from zkboot.node_protocols import ServerStats
 from zkboot.policy import connectivity, server_health
@@ -56,21 +56,24 @@ def assess_own_server_health(
     )
 
 
-def add_member_health_probes(world: World, view: ClusterView, server_stats: Mapping[str, ServerStats | None]) -> Observation:
-    """Return the observation with health probes of the other members that claim to serve, if the decision needs such probes."""
+def add_member_health_probes(
+    world: World, node_state: NodeState, view: ClusterView, server_stats: Mapping[str, ServerStats | None]
+) -> Observation:
+    """Return the observation with health probes of the other members that claim to serve, if the decision needs such probes.
+
+    The node state keeps the probes that time out, because only the next probe tells an overloaded server from a stuck one.
+    """
+    previous_probes = last_timed_out_peer_probes(node_state.fields)
+    node_state.fields.pop("late_pulses", None)
     serving_addresses = {address for address, stats in server_stats.items() if stats and stats.mode in SERVING_MODES}
     members = [member for member in server_health.list_members_to_probe(view) if member.address in serving_addresses]
     if not members:
         return view.observation
-    probes = parallel.map_in_threads(lambda member: try_health_probe(world, member.address), members, len(members))
-    vitals = server_health.health_with_peer_probes(
-        view, {member.id: probe for member, probe in zip(members, probes, strict=True) if probe}
-    )
-    quorum = (
-        server_health.quorum_without_failed_probes(view.quorum, vitals, view.is_leader)
-        if view.quorum
-        else view.observation.quorum
-    )
+    results = parallel.map_in_threads(lambda member: try_health_probe(world, member.address), members, len(members))
+    probes = {member.id: probe for member, probe in zip(members, results, strict=True) if probe}
+    node_state.fields["late_pulses"] = {str(member): probe._asdict() for member, probe in probes.items() if probe.seconds is None}
+    vitals = server_health.health_with_peer_probes(view, probes, previous_probes)
+    quorum = server_health.quorum_without_failed_probes(view, vitals) if view.quorum else view.observation.quorum
     return view.observation._replace(health=vitals, quorum=quorum)
 
 

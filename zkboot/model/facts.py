@@ -133,6 +133,7 @@ class ServerHealth(NamedTuple):
     seconds_since_progress: float = float("inf")  # progress is loading data, or syncing with the leader
     out_of_memory: bool = False  # the server has recently ended because it ran out of memory
     top_level_znodes: int = 0  # see `ProbeResult.names`
+    overloaded_peers: frozenset[int] = frozenset()  # the probed members that answer too late, but work
 
 
 class Quorum(NamedTuple):

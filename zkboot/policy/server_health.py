@@ -64,8 +64,10 @@ def list_members_to_probe(view: ClusterView) -> list[Server]:
     return [member for member in members if member.address != view.observation.me.address]
 
 
-def health_with_peer_probes(view: ClusterView, probes: Mapping[int, ProbeResult]) -> ServerHealth:
-    """Return this node's health together with the probe results of other members. `probes` is keyed by server id.
+def health_with_peer_probes(
+    view: ClusterView, probes: Mapping[int, ProbeResult], previous_probes: Mapping[int, ProbeResult]
+) -> ServerHealth:
+    """Return this node's health together with the probe results of other members. The probes are keyed by server id.
 
     If most voters differ from the leader, the divergence is the leader's symptom. That server must not lead, because each new
     member would sync its tree.
@@ -75,18 +77,25 @@ def health_with_peer_probes(view: ClusterView, probes: Mapping[int, ProbeResult]
     diverged_voters = sum(voter.id in probes and probes[voter.id].differs for voter in voters)
     diverged_from_majority = view.is_leader and not health.symptom and diverged_voters >= majority_of(len(voters))
     succeeded = {member: probe.seconds is not None for member, probe in probes.items()}
+    symptoms = {member: probe.diagnose(previous_probes.get(member)) for member, probe in probes.items()}
     return health._replace(
-        symptom=Symptom.DIVERGED_FROM_MAJORITY if diverged_from_majority else health.symptom, peer_probe_succeeded=succeeded
+        symptom=Symptom.DIVERGED_FROM_MAJORITY if diverged_from_majority else health.symptom,
+        peer_probe_succeeded=succeeded,
+        overloaded_peers=frozenset(member for member, symptom in symptoms.items() if symptom is Symptom.OVERLOADED),
     )
 
 
-def quorum_without_failed_probes(quorum: Quorum, health: ServerHealth, is_leader: bool) -> Quorum:
+def quorum_without_failed_probes(view: ClusterView, health: ServerHealth) -> Quorum:
     """Return the quorum in which a member counts as serving only if its health probe did not time out.
 
     A leader that has a symptom itself, such as overload, cannot blame its followers. Its quorum stays as it is.
+    A superseded canary also counts on members that are only overloaded, because their load may outlast the rollback.
     """
+    assert view.quorum is not None
     failed = {member for member, answered in health.peer_probe_succeeded.items() if not answered}
-    return quorum if is_leader and health.symptom else quorum._replace(serving=quorum.serving - failed)
+    if node_is_superseded(view.observation):
+        failed -= health.overloaded_peers
+    return view.quorum if view.is_leader and health.symptom else view.quorum._replace(serving=view.quorum.serving - failed)
 
 
 def needs_full_check_next(view: ClusterView) -> bool:
