@@ -102,6 +102,9 @@ class NodeBackups:
                     leap = UNREADABLE_BUCKET_GENERATIONS
                 used += [(segment.generation, epoch_of(segment.last_zxid)) for segment in stream.segments]
                 used += [(generation, 0) for generation in stream.metadata.lineage_markers]
+            except UnknownFact:
+                leap = UNREADABLE_BUCKET_GENERATIONS
+            try:
                 for _, manifest in repository.iter_undamaged_backups(repository.list_backups(), cluster_id):
                     used.append((manifest.generation, manifest.epoch))
             except UnknownFact:  # what was read until then still counts

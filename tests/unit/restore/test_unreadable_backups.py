@@ -15,7 +15,7 @@ from tests.unit.streams import SETTINGS, Cluster
 from zkboot.backup.manifest import CURRENT_SUFFIX, MANIFEST_SUFFIX, VERIFIED_SUFFIX, backup_name_at
 from zkboot.cli import backup_commands, cluster_move
 from zkboot.cli.parser import run_command_line
-from zkboot.errors import EXIT_WAITING, UnreadableObject
+from zkboot.errors import EXIT_WAITING, UnknownFact, UnreadableObject
 from zkboot.restore import node_backups, source_selection, stream_coverage
 from zkboot.restore.plans import RestoreRequest
 from zkboot.settings.keys import Node, Settings
@@ -116,6 +116,29 @@ def test_a_restore_point_needs_only_the_backup_before_it(cluster: Rekeyed, by_ti
 def test_the_generations_that_can_be_read_count_beside_the_margin(cluster: Rekeyed) -> None:
     generation, _ = make_node_backups(cluster.bucket, SETTINGS).find_highest_generation_and_epoch("c")
     assert generation == 1 + node_backups.UNREADABLE_BUCKET_GENERATIONS
+
+
+@pytest.mark.parametrize("failing_prefix", [None, STREAMS_PREFIX, BACKUPS_PREFIX])
+@pytest.mark.parametrize(("in_backup", "in_stream"), [(300, 200), (200, 300)])
+def test_a_failed_listing_hides_only_its_own_generations(
+    monkeypatch: pytest.MonkeyPatch, failing_prefix: str | None, in_backup: int, in_stream: int
+) -> None:
+    cluster = Cluster(0)
+    cluster.put_backup(cluster.now, in_backup, EPOCH)
+    cluster.generation = in_stream
+    cluster.write(1)
+    cluster.ship()
+    list_objects = cluster.bucket.list
+
+    def list_or_time_out(prefix: str, after: str = "") -> Any:
+        if failing_prefix and prefix.startswith(failing_prefix):
+            raise UnknownFact("s3:ListBucket: timed out")
+        return list_objects(prefix, after)
+
+    monkeypatch.setattr(cluster.bucket, "list", list_or_time_out)
+    margin = node_backups.UNREADABLE_BUCKET_GENERATIONS
+    expected = {None: 300, STREAMS_PREFIX: in_backup + margin, BACKUPS_PREFIX: in_stream + margin}[failing_prefix]
+    assert make_node_backups(cluster.bucket, SETTINGS).find_highest_generation_and_epoch("c")[0] == expected
 
 
 def test_it_stays_unknown_whether_another_cluster_has_backups_there(cluster: Rekeyed) -> None:
