@@ -56,6 +56,24 @@ def test_only_a_terminated_instance_is_named_and_only_if_no_member_runs(zk: Grou
     assert read_commands() == {}
 
 
+def test_an_instance_that_was_in_service_has_no_launch_hook_to_end(zk: Group) -> None:
+    served, launching = list_launching(zk)
+    zk.region.client("autoscaling").complete_lifecycle_action(
+        AutoScalingGroupName=zk.asg.name,
+        LifecycleHookName=discovery.load_cluster_settings(CLUSTER, None, {}).aws.launch_hook,
+        InstanceId=served,
+        LifecycleActionResult="CONTINUE",
+    )
+    zk.wait_until(lambda: list_launching(zk) == [launching], "one instance is in service")
+    terminate(zk, served)
+    zk.wait_until(lambda: len(list_launching(zk)) == 2, "its successor is launched")
+    (successor,) = set(list_launching(zk)) - {launching}
+    zk.region.client("ec2").stop_instances(InstanceIds=[successor])
+    terminate(zk, launching)
+    assert list(read_commands()) == [launching]
+    assert served in [state.instance.id for state in zk.asg.instance_states], "the group still lists it"
+
+
 @pytest.mark.slow
 def test_the_printed_command_brings_a_successor(zk: Group) -> None:
     require_program("aws")

@@ -169,6 +169,15 @@ def test_a_leader_that_is_the_seed_makes_the_first_backup_out_of_turn_and_no_oth
     assert not member.stops
 
 
+def test_the_seed_makes_no_first_backup_without_a_quorum(member: Member) -> None:
+    member.quorum = None
+    os.makedirs(member.settings.node.state_dir)
+    first_backup_request.write_unless_taken(member.settings.node.state_dir, OWN)
+    with pytest.raises(UnknownFact, match="no quorum was found"):
+        member.run(tasks.run_scheduled_backup)
+    assert not member.bucket.objects
+
+
 def test_the_seed_makes_no_second_backup_if_another_member_was_faster(member: Member) -> None:
     assert member.run(tasks.run_scheduled_backup) == [0]
     member.write()
