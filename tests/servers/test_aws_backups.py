@@ -225,6 +225,7 @@ def test_an_archive_that_a_rule_has_moved_to_glacier_is_no_lack_of_permission(fo
         ("KMS.KMSInvalidStateException", "the key is pending deletion", "enable that KMS key again", True),
         ("InvalidObjectState", "not valid for the storage class", "restore-object", True),
         ("AccessDenied", "not authorized to perform: kms:Decrypt", "the key's policy", True),
+        ("AccessDenied", "The ciphertext refers to a customer master key that does not exist", "a-kms-key-is-disabled", True),
         ("AccessDenied", "not authorized to perform: s3:GetObject", "needs the permission s3:GetObject", False),
         ("InvalidRequest", "any words", "zkboot asks again", False),
     ],

@@ -48,9 +48,10 @@ AUTHENTICATION_ERROR_CODES = {
     "UnrecognizedClientException",
 }
 THROTTLING_CODES = {"RequestLimitExceeded", "SlowDown", "TooManyRequestsException", "Throttling", "ThrottlingException"}
-# S3's answers if a KMS key is disabled, is about to be deleted, or is gone.
+# S3's answers if a KMS key is disabled, is about to be deleted, or is gone. For the last case, also see `is_denied_by_kms`.
 UNUSABLE_KEY_CODES = {"KMS.DisabledException", "KMS.KMSInvalidStateException", "KMS.NotFoundException"}
 UNUSABLE_KEY_DOCS_LINK = "docs/troubleshooting.md#a-kms-key-is-disabled"
+DELETED_KEY_ADVICE = f"If the key is deleted, see {UNUSABLE_KEY_DOCS_LINK}"
 ENCRYPTION_RULE_DOCS_LINK = "docs/company.md#uploads-must-name-their-encryption"
 
 MISSING_CREDENTIALS_ERRORS = (
@@ -196,9 +197,10 @@ def _build_error_with_advice(problem: str, error: Exception, action: str) -> Unk
             error_class(problem, f"AWS does not accept your credentials: {operator_mode.SIGN_IN_ADVICE}")
         )
     if code in ACCESS_DENIED_CODES or (get_http_status(error) == 403 and code != "InvalidObjectState"):
-        return operator_mode.mark_as_usage_error(
-            error_class(problem, "your credentials need this permission (docs/remote.md lists the policies)")
-        )
+        advice = "your credentials need this permission (docs/remote.md lists the policies)"
+        if is_denied_by_kms(error):
+            advice = f"your credentials need this permission for the key, also in the key's policy. {DELETED_KEY_ADVICE}"
+        return operator_mode.mark_as_usage_error(error_class(problem, advice))
     return error_class(problem, _advise_on_client_error(error, action, operator_mode.RETRY_ADVICE))
 
 
@@ -281,8 +283,12 @@ def _describe_client_error(error: ClientError) -> str:
 
 
 def is_denied_by_kms(error: ClientError) -> bool:
-    """Whether the caller may not use the KMS key that the call needs."""
-    return get_error_code(error) in ACCESS_DENIED_CODES and "kms:" in _describe_client_error(error)
+    """Whether the caller may not use the KMS key that the call needs. KMS also denies a decryption if the key is deleted.
+
+    The older wording of that denial names no action of KMS, but only the ciphertext's "customer master key".
+    """
+    message = _describe_client_error(error)
+    return get_error_code(error) in ACCESS_DENIED_CODES and ("kms:" in message or "customer master key" in message)
 
 
 def _advise_on_explicit_deny(error: ClientError, action: str) -> str:
@@ -302,7 +308,8 @@ def _advise_on_client_error(error: ClientError, action: str, retry_advice: str) 
     if code in UNUSABLE_KEY_CODES:
         return f"an administrator must enable that KMS key again: see {UNUSABLE_KEY_DOCS_LINK}"
     if is_denied_by_kms(error):
-        return "the instance role needs this permission for the key, in its own policies and in the key's policy"
+        policies = "in its own policies and in the key's policy"
+        return f"the instance role needs this permission for the key, {policies}. {DELETED_KEY_ADVICE}"
     if code in ACCESS_DENIED_CODES or (status == 403 and code not in AUTHENTICATION_ERROR_CODES):
         return f"the instance role needs the permission {action}{EXTRA_PERMISSION_HINTS.get(action, '')}"
     if code in AUTHENTICATION_ERROR_CODES:

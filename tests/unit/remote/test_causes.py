@@ -5,7 +5,7 @@ from botocore.exceptions import ClientError, ConnectTimeoutError
 
 from zkboot.aws import operator_mode
 from zkboot.aws.session import translate_aws_errors
-from zkboot.errors import AccessDenied, UnknownFact
+from zkboot.errors import AccessDenied, UnknownFact, UnreadableObject
 from zkboot.remote.causes import summarize_cause
 
 DENIED = ClientError({"Error": {"Code": "AccessDenied", "Message": f"User: arn:aws:sts::{'1' * 300} is not authorized"}}, "")
@@ -49,3 +49,24 @@ def test_an_explicit_deny_is_not_blamed_on_a_missing_permission(policy, action, 
     assert {summarize_cause(message.format(error)) for message in MESSAGES} == {f"{cause}; {error.next_step}"}
     of_an_older_member = f"{error.problem}; the instance role needs the permission {action}"
     assert summarize_cause(of_an_older_member) == cause
+
+
+@pytest.mark.parametrize("is_operator", [False, True])
+@pytest.mark.parametrize(
+    ("code", "message"),
+    [
+        ("AccessDenied", "User: ann is not authorized to perform: kms:Decrypt on the resource associated with this ciphertext"),
+        ("AccessDenied", "The ciphertext refers to a customer master key that does not exist, or you are not allowed to access."),
+        ("KMS.NotFoundException", "Key 'arn:aws:kms:eu-west-1:1:key/k' does not exist"),
+    ],
+    ids=["kms:Decrypt", "ciphertext", "not found"],
+)
+def test_the_advice_for_a_key_that_may_be_deleted_leads_to_its_page(code, message, is_operator, monkeypatch):
+    monkeypatch.setattr(operator_mode, "is_active", lambda: is_operator)
+    with pytest.raises(UnreadableObject) as failure, translate_aws_errors("s3:GetObject", "s3://bucket/key"):
+        raise ClientError({"Error": {"Code": code, "Message": message}}, "")
+    error = failure.value
+    assert error.next_step.endswith("docs/troubleshooting.md#a-kms-key-is-disabled") and "s3:" not in error.next_step
+    assert ("instance role" in error.next_step) == (code == "AccessDenied" and not is_operator)
+    assert error.is_permanent == (code == "AccessDenied" and is_operator)
+    assert error.next_step in summarize_cause(MESSAGES[1].format(error))
