@@ -25,6 +25,7 @@ from zkboot.settings.keys import Settings
 
 if TYPE_CHECKING:
     from zkboot.loop.cycle import CycleLogger, CycleResult
+    from zkboot.loop.cycle_commands import CycleCallback
     from zkboot.world import World
 
 BACKUP_PREFIX_SETTING = "backup.prefix"
@@ -54,8 +55,8 @@ def start_generation_and_back_up(
     return EXIT_DONE
 
 
-def make_logger_starting_first_backup(settings: Settings, log: "CycleLogger") -> "CycleLogger":
-    """Wrap `log` so that it starts the backup unit once a cycle finds this node serving the generation that it has seeded.
+def make_first_backup_starter(settings: Settings) -> "CycleCallback":
+    """Return a callback that starts the backup unit once a cycle finds this node serving the generation that it has seeded.
 
     That does not depend on the launch hook, which may be long over, or may still hold a member that takes writes. If the unit
     does not take the request, because it was running already or could not list the backups, the next command starts it again.
@@ -65,17 +66,16 @@ def make_logger_starting_first_backup(settings: Settings, log: "CycleLogger") ->
 
     has_tried = False
 
-    def log_and_start_backup(result: "CycleResult") -> None:
+    def start_backup_if_seed(result: "CycleResult") -> None:
         nonlocal has_tried
-        log(result)
-        if has_tried or (identity := _find_seeded_generation(result)) is None:
+        if has_tried or not settings.backup.interval or (identity := _find_seeded_generation(result)) is None:
             return
         has_tried = True
         with suppress(OSError, ZkbootError):  # the repairs must go on, and the backup timers make up for it
             if first_backup_request.write_unless_taken(settings.node.state_dir, identity):
                 timers.start_backup_check(settings)
 
-    return log_and_start_backup if settings.backup.interval else log
+    return start_backup_if_seed
 
 
 def _find_seeded_generation(result: "CycleResult") -> ClusterIdentity | None:

@@ -14,7 +14,7 @@ from zkboot.cli.command_support import (
     make_logger,
     run_loop_under_node_lock,
 )
-from zkboot.cli.first_backup import make_logger_starting_first_backup
+from zkboot.cli.first_backup import make_first_backup_starter
 from zkboot.errors import EXIT_DONE, SettingsError
 from zkboot.host.clock import SystemClock
 from zkboot.loop.lock import hold_node_lock, is_lock_awaited
@@ -42,7 +42,7 @@ def bootstrap(options: Namespace) -> int:
         make_logger(options)(f"zkboot {__version__} sets up this instance for cluster {settings.cluster}")
         for warning in find_setting_warnings(settings):
             make_logger(options)(f"WARNING: {warning}")
-        return cycle_commands.bootstrap_node(world, settings, make_logger_starting_first_backup(settings, log))
+        return cycle_commands.bootstrap_node(world, settings, log, after_cycle=make_first_backup_starter(settings))
 
     return run_loop_under_node_lock(options, run)
 
@@ -101,8 +101,9 @@ def recover(options: Namespace) -> int:
     def run(world: "World", settings: Settings, log: "CycleLogger") -> int:
         from zkboot.loop import cycle_commands  # only with the lock: while another command works, `recover` often starts in vain
 
-        log = make_logger_starting_first_backup(settings, log)
-        return cycle_commands.recover_node(world, settings, log, lambda: is_lock_awaited(settings.node.state_dir))
+        return cycle_commands.recover_node(
+            world, settings, log, lambda: is_lock_awaited(settings.node.state_dir), make_first_backup_starter(settings)
+        )
 
     # The zkboot that holds the lock repairs this node already, and the timer runs again soon.
     return run_loop_under_node_lock(options, run, lambda settings: 0.0)

@@ -20,13 +20,21 @@ ROWS_BEFORE_CREATION = (
     *row_numbers_awaiting(AwaitedEvent.DISK, AwaitedEvent.FACTS, AwaitedEvent.INSTANCES),
 )
 
+CycleCallback = Callable[[CycleResult], None]
+
 
 def run_cycles_until(
-    world: World, settings: Settings, log: CycleLogger, timeout_seconds: float, is_done: Callable[[CycleResult], bool]
+    world: World,
+    settings: Settings,
+    log: CycleLogger,
+    timeout_seconds: float,
+    is_done: Callable[[CycleResult], bool],
+    after_cycle: CycleCallback | None = None,
 ) -> CycleResult:
     """Run cycles until `is_done` accepts a result or the time is over, and return the last result.
 
     After a cycle that has changed something, the next cycle follows at once. Otherwise the loop backs off.
+    `after_cycle` gets the result of each cycle, also of the last one.
     """
     deadline = world.clock.monotonic() + timeout_seconds
     previous = None
@@ -34,6 +42,8 @@ def run_cycles_until(
     while True:
         result = run_cycle(world, settings, log)
         log(result)
+        if after_cycle:
+            after_cycle(result)
         if is_done(result) or world.clock.monotonic() >= deadline:
             return result
         row_and_action = (result.decision.row, result.decision.action)
@@ -98,7 +108,7 @@ def nothing_created_suffix(result: CycleResult) -> str:
     return " and created nothing" if result.observation is not None and result.observation.record is None else ""
 
 
-def bootstrap_node(world: World, settings: Settings, log: CycleLogger) -> int:
+def bootstrap_node(world: World, settings: Settings, log: CycleLogger, after_cycle: CycleCallback | None = None) -> int:
     """Wait until the group is complete, then run cycles until this node serves as a member and its launch hook is completed."""
     timeout = settings.timing.bootstrap_timeout
     may_have_created = False
@@ -114,6 +124,7 @@ def bootstrap_node(world: World, settings: Settings, log: CycleLogger) -> int:
         make_logger_explaining_missing_instances(world, make_logger_skipping_redundant_healthy(log)),
         timeout,
         is_done,
+        after_cycle,
     )
     if result.exit_code != EXIT_WAITING:
         return result.exit_code
@@ -160,10 +171,21 @@ def make_logger_skipping_redundant_healthy(log: CycleLogger) -> CycleLogger:
     return log_unless_redundant
 
 
-def recover_node(world: World, settings: Settings, log: CycleLogger, is_lock_awaited: Callable[[], bool]) -> int:
+def recover_node(
+    world: World,
+    settings: Settings,
+    log: CycleLogger,
+    is_lock_awaited: Callable[[], bool],
+    after_cycle: CycleCallback | None = None,
+) -> int:
     """Run cycles until this node is healthy, another command waits for the lock, or the timer's interval is over."""
     return run_cycles_until(
-        world, settings, log, settings.timing.recover_interval, lambda result: is_healthy(result) or is_lock_awaited()
+        world,
+        settings,
+        log,
+        settings.timing.recover_interval,
+        lambda result: is_healthy(result) or is_lock_awaited(),
+        after_cycle,
     ).exit_code
 
 

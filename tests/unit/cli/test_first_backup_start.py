@@ -1,11 +1,17 @@
 """After which cycles `bootstrap` and `recover` start the backup unit."""
 
+import sys
+from argparse import Namespace
+from collections.abc import Callable
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
 from tests.lab.sample_cycle import RECORD, SERVING_OBSERVATION
-from zkboot.cli.first_backup import make_logger_starting_first_backup
+from zkboot.cli import systemd_commands
+from zkboot.cli.first_backup import make_first_backup_starter
+from zkboot.loop import cycle_commands, quick_check
 from zkboot.loop.cycle import CycleResult
 from zkboot.model import Action, Decision, GenerationState, Mode, Observation, ServerProcess, Unknown
 from zkboot.settings.keys import Aws, Backup, Node, Settings
@@ -27,12 +33,9 @@ class Machine:
     def run_command(self, *observations: Observation | None) -> list[str]:
         """Run one command whose cycles wait with these observations, and return its calls of systemctl."""
         self._calls.write_text("")
-        results = [CycleResult(observation, Decision(6, Action.WAIT, "waiting"), "waiting") for observation in observations]
-        logged: list[CycleResult] = []
-        log = make_logger_starting_first_backup(self.settings, logged.append)
-        for result in results:
-            log(result)
-        assert logged == results
+        after_cycle = make_first_backup_starter(self.settings)
+        for observation in observations:
+            after_cycle(CycleResult(observation, Decision(6, Action.WAIT, "waiting"), "waiting"))
         return self._calls.read_text().splitlines()
 
     def take_request(self) -> bool:
@@ -51,6 +54,24 @@ def test_each_command_of_the_seed_starts_the_unit_once_until_it_has_taken_the_re
     assert machine.take_request()
     assert machine.run_command(SEED) == []
     assert not machine.take_request()
+
+
+@pytest.mark.parametrize("command", [systemd_commands.bootstrap, systemd_commands.recover], ids=["bootstrap", "recover"])
+def test_the_last_cycle_of_a_command_counts_even_if_it_is_not_logged(
+    machine: Machine, monkeypatch: pytest.MonkeyPatch, command: Callable[[Namespace], int]
+) -> None:
+    results = [
+        CycleResult(SEED._replace(quorum=None), Decision(5, Action.START, "starting"), "started"),
+        CycleResult(SEED, Decision(6, Action.HEALTHY, "healthy"), "healthy"),
+    ]
+    world = SimpleNamespace(clock=SimpleNamespace(monotonic=float))
+    monkeypatch.setattr(cycle_commands, "run_cycle", lambda *_: results.pop(0))
+    monkeypatch.setattr(cycle_commands, "sleep_between_cycles", lambda *_: None)
+    monkeypatch.setattr(sys, "argv", ["zkboot", *quick_check.TIMER_ARGV])
+    monkeypatch.setattr(systemd_commands, "make_logger", lambda _: print)
+    monkeypatch.setattr(systemd_commands, "run_loop_under_node_lock", lambda _, run, *__: run(world, machine.settings, print))
+    assert command(Namespace()) == 0
+    assert machine.take_request()
 
 
 @pytest.mark.parametrize("change", [{"generation": RECORD.generation + 1}, {"cluster_id": "c2"}], ids=str)
