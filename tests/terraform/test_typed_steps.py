@@ -185,6 +185,9 @@ def test_a_role_that_goes_back_from_rescuer_to_operator_loses_only_rescuer(reade
         assert reader.inline_policies() == dict.fromkeys(others, unrelated) | own
 
     before = reader.inline_policies()
+    with pytest.raises(AssertionError, match="no such policy: Rescuer"):
+        reader.attach("Rescuer")
+    assert reader.inline_policies() == before
     (reader.folder / "terraform.tfstate").unlink()
     with pytest.raises(AssertionError, match='Output "policies" not found'):
         reader.attach("operator")
