@@ -33,7 +33,8 @@ METRICS: Mapping[str, MetricDefinition] = {
     "BackupAge": MetricDefinition(
         "Seconds",
         "The time since the newest verified backup was last known to hold all data. If there is a copy bucket, the newest "
-        "backup in that bucket counts instead. The metric is not sent while the time is unknown.",
+        "backup in that bucket counts instead. Without any backup, the metric says for how long there has been none, and "
+        "`zkboot clusters` shows that time as the backup's age. The metric is not sent while the time is unknown.",
     ),
     "DrillFailed": MetricDefinition(
         "None", "1 if the last drill (restore test) failed or could not run, otherwise 0. It is not sent while it is unknown."
