@@ -116,9 +116,7 @@ def expect_same_in_blocks(server: Machine) -> None:
     steps = [
         (path.decode(), max(size, 0), *rest) for block in found for _, _, path, size, *rest in block.iter_operations() if path
     ]
-    assert steps == [
-        (c.path, len(c.data), c.version * c.is_create, c.owner > 0) for c in changes if c.kind != transactions.SET_ACL
-    ]
+    assert steps == [(c.path, len(c.data), c.version * c.is_create, c.owner > 0) for c in changes]
 
 
 def test_what_came_later_stays_or_goes_and_changed_data_and_acls_are_back(server: Machine) -> None:

@@ -27,8 +27,9 @@ def history(options: Namespace) -> int:
     """Show when a znode was created, changed and deleted.
 
     The command reads the backups and the stream in the bucket, and needs no server. For each change, it shows the time, the
-    transaction (zxid), the size of the data and the client's session. It ends with the commands that show the previous
-    version and bring it back, if the bucket has that version. You can give any other zxid to these commands too.
+    transaction (zxid), the size of the data and the client's session. It ends with rows that say who has deleted or
+    overwritten how many znodes, or has changed their ACLs. Each row has the command that takes back only these changes. If there
+    are several rows, choose the one of the mistake.
 
     The command names each gap in the stream (with --json, on standard error). If it finds no change, the exit code is 1, or 3 if
     a gap may hide a change.
@@ -38,13 +39,19 @@ def history(options: Namespace) -> int:
 
     since = restore_point_parser.parse_restore_point(options.since)
     _, repository, cluster_id = open_cluster_backups(options)
-    changes = history_reader.read_znode_history(repository, cluster_id, options.path, options.below, since)
-    print_text_or_json(
-        options,
-        changes,
-        lambda changes: history_output.format_history(changes, options.below, make_hint_rewriter(options)),
-        history_output.format_history_json,
-    )
+    try:
+        changes = history_reader.read_znode_history(repository, cluster_id, options.path, options.below, since)
+        print_text_or_json(
+            options,
+            changes,
+            lambda changes: history_output.format_history(changes, options.below, make_hint_rewriter(options)),
+            history_output.format_history_json,
+        )
+    except MemoryError as error:
+        error.__traceback__ = None  # its frames hold the memory
+        raise ZkbootError(
+            "the history does not fit into this machine's memory", "list fewer changes, such as with --since '1h ago'"
+        ) from None
     if options.json and not changes.is_complete:
         print(*history_output.describe_history_coverage(changes), sep="\n", file=sys.stderr)
     if changes.events:

@@ -1,4 +1,4 @@
-"""The output of `zkboot history`, `zkboot show` and `zkboot top`, as text and as JSON.
+"""The output of `zkboot history`, `zkboot show` and `zkboot top`, as text and as JSON. `history_rows` has the end of `history`.
 
 Clients wrote the paths and the data. So in text, characters that would control a terminal are shown as escapes.
 """
@@ -9,13 +9,13 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from zkboot.backup.repository import IMPORT_MODE
+from zkboot.cli import history_rows
 from zkboot.cli.command_hints import NO_REWRITING, HintRewriter
-from zkboot.restore.change_series import ChangeSeries, ZnodeEvent
+from zkboot.cli.history_rows import format_session_id, shorten_name
 from zkboot.restore.history_reader import ZnodeHistory
-from zkboot.restore.history_undos import Undo, ZnodeVersion
 from zkboot.restore.stream_coverage import StreamGap
-from zkboot.restore.subtree_diff import is_in_any_subtree
 from zkboot.restore.tree_usage import UsageReport
+from zkboot.restore.znode_events import ZnodeEvent
 from zkboot.stream.point_in_time import RestoreChain, describe_gap
 from zkboot.text import escape_unprintable, format_duration, format_size, format_table, format_time_with_ms, quote_for_shell
 from zkboot.zookeeper.file_formats.znode_tree import Znode
@@ -23,14 +23,11 @@ from zkboot.zookeeper.file_formats.znode_tree import Znode
 UNESCAPED_CONTROL_CHARACTERS = "\n\t"  # in a znode's data
 MAX_DATA_CHARACTERS = 4000
 MAX_CHILDREN_SHOWN = 100
-MAX_NAME_CHARACTERS = 200
 DELETION_CAUSES = {
     "expired": "by the server itself: an empty container, or its TTL was over",
     "session ended": "by the server itself: the session {session} had ended",
     "recovery": "by zkboot: a recovery ended all sessions",
 }
-EPHEMERAL_CAUSES = ("session ended", "recovery")
-UNCLEAR_HISTORY_PAGE = "docs/backup-and-recovery.md#if-the-history-is-not-clear"
 
 
 class PastZnode(NamedTuple):
@@ -63,7 +60,8 @@ def format_history(history: ZnodeHistory, below: bool, hints: HintRewriter = NO_
                 answer,
                 *describe_history_coverage(history),
                 *_suggest_unrelated_backup(history, hints),
-                *_suggest_last_seen(history, hints),
+                *_suggest_descendants(history, hints),
+                *history_rows.format_rows(history, hints),
             ]
         )
     lines = format_table(_format_event_cells(event, below) for event in history.events)
@@ -72,25 +70,20 @@ def format_history(history: ZnodeHistory, below: bool, hints: HintRewriter = NO_
         scope = f"From before backup {backup}{' and from the gaps' if history.gaps else ''}"
         lines.append(f"{scope}, only the first and the last change of each znode are known.")
     lines += describe_history_coverage(history)
-    if last_event.session is not None and not last_event.cause:
+    if last_event.is_request:
         audit = "With the audit log on (docs/audit.md#who-changed-a-znode)"
         logs = hints.rewrite_text("`zkboot logs --all`")
-        lines.append(f"{audit}, `session={_format_session_id(last_event.session)}` in {logs} has the user and address.")
-    return "\n".join([*lines, *_suggest_former_versions(history, hints)])
+        lines.append(f"{audit}, `session=` and a session's id in {logs} has the user and address.")
+    return "\n".join([*lines, *_suggest_descendants(history, hints), *history_rows.format_rows(history, hints)])
 
 
-def _suggest_former_versions(history: ZnodeHistory, hints: HintRewriter) -> Iterator[str]:
-    """Yield the commands in the order of time. The last line is about the newest change, because operators run that line."""
-    offers = [(undo.last_event.zxid, undo.last_event.path, _suggest_undo(history, undo, hints)) for undo in history.undos]
-    offers += [(history.last_seen_zxid, path, _suggest_last_seen(history, hints)) for path in history.deleted_in_gaps[:1]]
-    offers.sort(key=lambda offer: offer[0])
-    for _, _, lines in offers:
-        yield from lines
-    last = history.events[-1]
-    for zxid, path, _ in offers[-1:]:
-        is_created_again = last.path == path == history.path  # then the deleted znode is the version before the last change
-        if zxid < last.zxid and not is_created_again:
-            yield f"That is about an older change. The last change has created {_shorten_name(last.path)}."
+def _suggest_descendants(history: ZnodeHistory, hints: HintRewriter) -> Iterator[str]:
+    """Yield the way to the changes below the znode, unless the rows have them, as the deletions before the znode's own."""
+    last_deletion_zxid = max((event.zxid for event in history.events if event.action == "deleted"), default=0)
+    if history.unlisted_change_zxid > last_deletion_zxid:
+        since = f" --since {quote_for_shell(history.since.text)}" if history.since.text else ""
+        listing = hints.rewrite_text(f"zkboot history {quote_for_shell(history.path)} --below") + since
+        yield f"Znodes below it may have changed too, and are not listed here. To see them: {listing}"
 
 
 def _suggest_unrelated_backup(history: ZnodeHistory, hints: HintRewriter) -> Iterator[str]:
@@ -100,104 +93,6 @@ def _suggest_unrelated_backup(history: ZnodeHistory, hints: HintRewriter) -> Ite
             f"Other backups ({len(names)}) are not part of this history, such as imports or those whose changes a restore has"
             f" undone. To read the newest of them: {show}"
         )
-
-
-def _suggest_last_seen(history: ZnodeHistory, hints: HintRewriter) -> Iterator[str]:
-    """Yield the commands that show and restore a znode that was deleted in a gap."""
-    if not history.deleted_in_gaps:
-        return
-    path = history.deleted_in_gaps[0]
-    when = "last seen before it was deleted in a gap"
-    first = history.chain.manifest
-    # This cluster may have used the zxids of an import too.
-    if first.last == history.last_seen_zxid and first.cluster_id != history.chain.stream.metadata.cluster_id:
-        yield f"As it was {when}: {hints.rewrite_text(f'zkboot show {quote_for_shell(path)} --at {first.name}')}"
-    else:
-        yield from _suggest_version(history, ZnodeVersion(path, history.last_seen_zxid + 1), when, hints)
-
-
-def _suggest_undo(history: ZnodeHistory, undo: Undo, hints: HintRewriter) -> Iterator[str]:
-    """Yield the doubts about a former version, and the commands that show and restore it."""
-    yield from _describe_doubts_of_point(undo, hints)
-    if undo is history.undos[-1] and history.unlisted_change_zxid > undo.last_event.zxid:
-        listing = _format_listing_command(history.path, hints)
-        yield f"Znodes below it may have changed since, and a restore takes such changes back too. First see: {listing}"
-    when = f"before {_describe_undone_changes(undo, history.events[-1])}"
-    yield from _suggest_version(history, undo.version, when, hints, undo.last_event.cause, undo.series)
-
-
-def _describe_doubts_of_point(undo: Undo, hints: HintRewriter) -> Iterator[str]:
-    doubts = []
-    if undo.recursive_delete and (count := undo.recursive_delete.earlier_deletion_count):
-        doubts.append(f"follows {_count(count, 'other recent deletion')} below the znode")
-    if (found := undo.recursive_delete or undo.series) and found.later_write_count:
-        doubts.append(f"leaves out {_count(found.later_write_count, 'later write')}")
-    if doubts:
-        listing = _format_listing_command(undo.version.path, hints)
-        yield f"The next point {', and '.join(doubts)}. To choose another point, see: {listing}"
-
-
-def _format_listing_command(path: str, hints: HintRewriter) -> str:
-    return hints.rewrite_text(f"zkboot history {quote_for_shell(path)} --below")
-
-
-def _describe_undone_changes(undo: Undo, last_event: ZnodeEvent) -> str:
-    event = undo.last_event
-    if (series := undo.series) and series.znode_count > 1:
-        return f"{_count(series.session_count, 'session')} changed or deleted {_count(series.znode_count, 'znode')}"
-    if (found := undo.recursive_delete) and found.descendant_count:
-        deleted = f"{'' if event.cause else 'it and '}{_count(found.descendant_count, 'znode')} below it"
-        return f"{_count(found.session_count, 'session')} deleted {deleted}"
-    if event.zxid == last_event.zxid:
-        return "the last change"
-    return "its last deletion" if event.action == "deleted" else "its last change"
-
-
-def _suggest_version(
-    history: ZnodeHistory,
-    version: ZnodeVersion,
-    when: str,
-    hints: HintRewriter,
-    deletion_cause: str | None = None,
-    series: ChangeSeries | None = None,
-) -> Iterator[str]:
-    """Yield the commands that show and restore a version, as far as they can. `when` ends the words "as it was"."""
-    from zkboot.restore.subtree_restore import PROTECTED_PATHS, format_restore_command
-
-    if version in history.unreachable_versions:
-        path = _shorten_name(version.path)
-        yield f"No readable backup leads to {path} as it was {when}. For an older version, see {UNCLEAR_HISTORY_PAGE}"
-        return
-    show = f"zkboot show {quote_for_shell(version.path)} --before 0x{version.before_zxid:x}"
-    show_line = f"As it was {when}: {hints.rewrite_text(show)}"
-    is_ephemeral = version in history.ephemeral_versions or deletion_cause in EPHEMERAL_CAUSES
-    reads_elsewhere = hints.location_flags or hints.copies  # `restore --path` reads only the cluster's first bucket
-    if is_ephemeral or reads_elsewhere or is_in_any_subtree(version.path, PROTECTED_PATHS):
-        yield show_line
-        return
-    count = series.znode_count if series else 1
-    may_be_part = (series and series.may_begin_earlier) or (count == 1 and version.path != history.path)
-    if may_be_part:
-        restore_parent = hints.rewrite_text(f"zkboot restore --path {quote_for_shell(history.path)} --before ZXID")
-        yield f"If the mistake began earlier, take the zxid of its first change from the list, and run: {restore_parent}"
-    yield show_line
-    restore = hints.rewrite_text(format_restore_command(*version))
-    if count > 1:
-        yield f"To bring back {'only these' if may_be_part else 'all'} {count:,} znodes: {restore}"
-    elif may_be_part:
-        yield f"To bring back only that one znode, with its subtree: {restore}"
-    else:
-        yield f"To bring that back, with its subtree: {restore}"
-
-
-def _count(number: int, noun: str) -> str:
-    return f"{number:,} {noun}{'' if number == 1 else 's'}"
-
-
-def _shorten_name(name: str) -> str:
-    """Return a znode's name or path for a list. --json has it in full."""
-    cut = f"... ({len(name):,} characters)" if len(name) > MAX_NAME_CHARACTERS else ""
-    return escape_unprintable(name[:MAX_NAME_CHARACTERS]) + cut
 
 
 def describe_history_coverage(history: ZnodeHistory) -> list[str]:
@@ -235,16 +130,14 @@ def _describe_gap(gap: StreamGap) -> str:
 
 
 def _format_event_cells(event: ZnodeEvent, with_path: bool) -> tuple[str, ...]:
-    session = "" if event.session is None else f"session {_format_session_id(event.session)}"
+    session = "" if event.session is None else f"session {format_session_id(event.session)}"
+    if event.command:
+        session += f", by zkboot {event.command}"
     if event.cause:
-        session = DELETION_CAUSES[event.cause].format(session=_format_session_id(event.session or 0))
+        session = DELETION_CAUSES[event.cause].format(session=format_session_id(event.session or 0))
     size = "" if event.size is None else f"{event.size} bytes"
-    path = (_shorten_name(event.path),) if with_path else ()
+    path = (shorten_name(event.path),) if with_path else ()
     return format_time_with_ms(event.timestamp), f"0x{event.zxid:x}", event.action, *path, size, session
-
-
-def _format_session_id(session_id: int) -> str:
-    return f"0x{session_id & (1 << 64) - 1:x}"
 
 
 def format_history_json(history: ZnodeHistory) -> str:
@@ -256,9 +149,10 @@ def format_history_json(history: ZnodeHistory) -> str:
                 "time": format_time_with_ms(event.timestamp),
                 "zxid": f"0x{event.zxid:x}",
                 "event": event.action,
-                "session": None if event.session is None else _format_session_id(event.session),
+                "session": None if event.session is None else format_session_id(event.session),
                 "size": event.size,
                 "cause": event.cause,
+                "command": event.command,
             }
         )
         for event in history.events
@@ -297,7 +191,7 @@ def format_znode_text(past_znode: PastZnode) -> str:
             f"{past_znode.znode.kind}, created {format_time_with_ms(stat.ctime / 1000)}"
             f" (0x{stat.czxid:x}){changed}, version {stat.version}",
             f"ACLs: {acls}",
-            f"children: {', '.join(map(_shorten_name, past_znode.children[:MAX_CHILDREN_SHOWN])) or 'none'}{overflow_note}",
+            f"children: {', '.join(map(shorten_name, past_znode.children[:MAX_CHILDREN_SHOWN])) or 'none'}{overflow_note}",
             "data: null" if past_znode.znode.data_is_null else f"data: {len(data)} bytes",
             *((text[:MAX_DATA_CHARACTERS],) if data else ()),
             *(
@@ -353,7 +247,7 @@ def format_top_text(usage: UsageReport) -> str:
         (("writes", "size", "sessions that write most", ""), usage.busiest_sessions),
     ):
         rows = [
-            (f"{number:,}", format_size(size), _shorten_name(name), usage.session_addresses.get(name, ""))
+            (f"{number:,}", format_size(size), shorten_name(name), usage.session_addresses.get(name, ""))
             for name, number, size in entries
         ]
         lines += ["", *format_table([heading, *rows])] if rows else []

@@ -36,7 +36,7 @@ MIN_LIMIT_BYTES = 256 * MIB
 SYSTEM_BYTES = 352 * MIB  # for the rest of the JVM, the other services and the kernel
 
 ADVICE = (
-    "name a smaller subtree, or run history, show and top on your own machine; "
+    "name a smaller subtree, give history a later --since, or run history, show and top on your own machine; "
     "other work needs a larger instance type (docs/memory-limit.md)"
 )
 

@@ -34,6 +34,10 @@ BOOT_WAIT_SECONDS = 300.0
 MemberAnswer = tuple[int, ConfirmationQuestion | None]  # the exit code, and the question if the member has one
 
 
+class MemberTooOld(UsageError):
+    """The member's zkboot does not know a flag, and has done nothing. Another member may be newer."""
+
+
 def run_command_on_member(options: Namespace, argv: list[str], member_execution: MemberExecution) -> int:
     """Let a member run the command line, show its confirmation prompt on this machine, and return the member's exit code."""
     argv = strip_routing_options(argv)
@@ -76,6 +80,7 @@ def run_command_on_member(options: Namespace, argv: list[str], member_execution:
             log(sentence)
 
         answer = run_command.send_request_and_wait(settings, member_execution.document, member.id, request, on_wait)
+        _refuse_if_sessions_are_unknown(options, member.id, answer)
         return answer.exit_code, _print_answer(_drop_lines_already_shown(answer, progress_reader.shown_lines), rewrite)
 
     member = members[0]
@@ -98,6 +103,16 @@ def run_command_on_member(options: Namespace, argv: list[str], member_execution:
     except RequestUndeliverable as error:
         manual_advice = f"log in to {member.id} and type: sudo zkboot {' '.join(map(quote_for_shell, argv))}"
         raise RequestUndeliverable(f"nothing was done, because {error}", manual_advice) from error
+
+
+def _refuse_if_sessions_are_unknown(options: Namespace, instance_id: str, answer: CommandResult) -> None:
+    """Replace an old member's error, after which an operator might leave the flags out."""
+    if answer.exit_code == UsageError.exit_code and getattr(options, "session", None) and "does not know --" in answer.errors:
+        raise MemberTooOld(
+            f"{instance_id} has a zkboot older than 0.20.0, which does not know --session: nothing was done",
+            "upgrade the members (docs/operations.md#upgrade), and run the command again. Do not just leave --session out: that"
+            " takes back everybody's writes in the subtree (docs/backup-and-recovery.md#move-a-subtree-back-in-time)",
+        )
 
 
 def _wait_for_new_stack(settings: Settings, facts: ClusterFacts, log: Callable[[str], None]) -> ClusterFacts:
@@ -144,7 +159,7 @@ def _try_members_in_order(
             log(f"trying {member.id}, because {failures[-1].problem}")
         try:
             return member, run_on(member)
-        except (RequestUndeliverable, UnknownFact) as error:
+        except (RequestUndeliverable, MemberTooOld, UnknownFact) as error:
             if isinstance(error, UnknownFact) and (error.is_permanent or not read_only):
                 raise
             failures.append(error)

@@ -36,7 +36,10 @@ from zkboot.text import quote_for_shell
 
 if TYPE_CHECKING:
     from zkboot.loop.cycle import CycleLogger
+    from zkboot.restore.session_selection import SessionSelection
+    from zkboot.restore.subtree_restore import LiveEnsemble, SubtreeComparison
     from zkboot.world import World
+    from zkboot.zookeeper.protocol.client_session import Session
 
 
 def _refuse_empty_variables(options: Namespace) -> None:
@@ -47,10 +50,26 @@ def _refuse_empty_variables(options: Namespace) -> None:
         raise UsageError("nothing was done, because the backup's name is empty", "give a name, or --latest")
     if options.path is not None and options.delete_newer and not options.dry_run:
         refuse_final_slash(options.path)
+    _parse_selection(options)
+
+
+def _parse_selection(options: Namespace) -> "SessionSelection | None":
+    """Raise UsageError rather than ignore --session or --until, because the restore would then take back everybody's writes."""
+    from zkboot.restore.session_selection import parse_selection
+
+    if options.session is None and options.until is None:
+        return None
+    if options.session is None or options.path is None:
+        raise UsageError(
+            "nothing was done, because --session needs --path, and --until needs both",
+            "`zkboot history PATH --below` prints the whole command",
+        )
+    return parse_selection(options.session, options.until)
 
 
 @command(
     HelpGroup.BACKUPS,
+    "zkboot restore --path /configs --before 0x100000a31 --session 0x100002b3c4d0007 --until 0x100000a33 --cluster orders\n"
     "zkboot restore --path /configs/app --before '10m ago' --dry-run --cluster orders\n"
     "zkboot restore --path /configs/app --before '10m ago' --cluster orders\n"
     "zkboot restore --before 2026-11-22T10:47:00Z --replace-live --cluster orders\n"
@@ -71,8 +90,16 @@ def _refuse_empty_variables(options: Namespace) -> None:
     ),
     option("--path PATH", "restore only this znode and everything below it, while the ensemble keeps serving"),
     option(
+        "--session IDS",
+        "with --path: take back only the changes of these sessions; write ids or ranges FIRST-LAST, with commas between them,"
+        " and end with :delete, :set or :setAcl for only that kind of change",
+        action="append",
+    ),
+    option("--until ZXID", "with --session: take back no change after this transaction; default: all changes up to now"),
+    option(
         "--delete-newer",
-        "with --path: also delete the znodes that were created after the restore point; the path must not end with a slash",
+        "with --path: also delete the znodes that were created after the restore point, and with --session only those that these"
+        " sessions have created; the path must not end with a slash",
     ),
     option(
         "--reuse-numbers",
@@ -88,7 +115,7 @@ def _refuse_empty_variables(options: Namespace) -> None:
     on_member=MemberExecution(
         SsmDocument.RESCUE,
         "--latest --before --adopt-cluster-id --from --as-of --of --path --delete-newer --reuse-numbers --dry-run --confirm"
-        " --rehearsal --planned-move --clients-stay-here --replace-live --abort",
+        " --rehearsal --planned-move --clients-stay-here --replace-live --abort --session --until",
         applies_to=lambda options: options.to is None,
         check_options=_refuse_empty_variables,
     ),
@@ -101,7 +128,11 @@ def restore(options: Namespace) -> int:
     restore, and writes the differences into the ensemble. Ephemeral znodes do not come back: the command names them, and you must
     restart their clients.
 
-    If a client changes one of these znodes meanwhile, the command stops. Up to 1 MB is written in one transaction. A larger
+    With --session, the command takes back only what these sessions have changed there, and keeps everybody else's work. A znode
+    that somebody else has changed since stays as it is, and the command names it. `zkboot history` prints such a command for each
+    writer. Without --session, the whole subtree goes back in time, also with the writes of applications.
+
+    If a client changes one of the listed znodes meanwhile, the command stops. Up to 1 MB is written in one transaction. A larger
     subtree is written in parts, and the parts that are already written stay if the command stops. A second run continues the
     first. The exit code is 1 if a restored znode is a container now, or has another TTL, so that the server will delete it.
 
@@ -240,6 +271,20 @@ def _advise_on_named_backup(options: Namespace, settings: Settings) -> str:
     )
 
 
+def _compare_subtree(options: Namespace, settings: Settings, path: str) -> "tuple[LiveEnsemble, SubtreeComparison]":
+    from zkboot.restore import session_undo, subtree_restore
+
+    world, repository = build_world(settings), open_backup_buckets(settings).primary
+    ensemble = subtree_restore.LiveEnsemble.from_settings(world, settings)
+    if selection := _parse_selection(options):
+        before = restore_point_parser.parse_restore_point(options.before)
+        request = session_undo.UndoRequest(path, before, selection, options.delete_newer, options.reuse_numbers)
+        cluster_id = subtree_restore.read_cluster_id(world, settings)
+        return ensemble, session_undo.compare_with_found_znodes(ensemble, repository, cluster_id, request)
+    read_past = subtree_restore.make_past_subtree_reader(world, repository, settings, options.before, path)
+    return ensemble, subtree_restore.compare_with_past(ensemble, read_past, path, options.delete_newer, options.reuse_numbers)
+
+
 def _restore_subtree(options: Namespace, settings: Settings) -> int:
     from zkboot.restore import subtree_restore, undo_commands
 
@@ -256,15 +301,8 @@ def _restore_subtree(options: Namespace, settings: Settings) -> int:
             f" `zkboot show {quote_for_shell(options.path)} --at NAME` with a name that `zkboot backups` lists",
         )
     path = subtree_restore.validate_path(options.path)
-    node_world = build_world(settings)
     with report_nothing_done_on_signal():
-        live_ensemble = subtree_restore.LiveEnsemble.from_settings(node_world, settings)
-        past_tree = subtree_restore.make_past_subtree_reader(
-            node_world, open_backup_buckets(settings).primary, settings, options.before, path
-        )
-        comparison = subtree_restore.compare_with_past(
-            live_ensemble, past_tree, path, options.delete_newer, options.reuse_numbers
-        )
+        live_ensemble, comparison = _compare_subtree(options, settings, path)
     _fix_restore_point(options, comparison.past.last_zxid)
     print_text_or_json(options, comparison, subtree_restore.format_comparison, subtree_restore.format_comparison_json)
     if options.dry_run:
@@ -287,9 +325,11 @@ def _restore_subtree(options: Namespace, settings: Settings) -> int:
             log(f"WARNING: {problem}")
     effect = "writes this into the ensemble, which keeps serving"
     confirm_with_cluster_name(options, settings, effect, f"{comparison.past.last_zxid} {paths}", comparison.past.last_zxid)
-    with report_nothing_done_on_signal(), live_ensemble.open_session() as session:
-        log(undo_commands.describe_undo_of_restore(session, path, comparison.plan))
-    subtree_restore.apply_subtree_plan(live_ensemble, comparison.plan, log)
+
+    def print_undo(session: "Session") -> None:
+        log(undo_commands.begin_restore(session, path, comparison.plan, has_stream=settings.backup.stream != "off"))
+
+    subtree_restore.apply_subtree_plan(live_ensemble, comparison.plan, log, print_undo)
     subtree_restore.require_lasting(comparison)
     log(subtree_restore.describe_result(comparison))
     return EXIT_DONE

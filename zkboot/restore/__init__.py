@@ -20,8 +20,9 @@ The other commands begin with the same search:
 | command | modules |
 |---|---|
 | `restore --path` | `subtree_restore`, with `past_znodes`, `live_subtree` and the other `subtree_` modules |
+| `restore --path --session` | `session_undo`, with `session_selection` and `session_changes` |
 | `restore --to` | `datadir_export` |
 | `verify --drill` | `drill`, with `scratch_server` |
-| `history` | `history_reader`, with `stream_coverage`, `history_undos`, `recursive_delete` and `change_series` |
+| `history` | `history_reader`, with `stream_coverage`, `history_undos`, `session_runs` and `shell_loops` |
 | `top` | `tree_usage` |
 """

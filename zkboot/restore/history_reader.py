@@ -1,7 +1,9 @@
 """Reads a znode's history: when it was created, changed and deleted, by which session, and in which transaction."""
 
-import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+import heapq
+from bisect import bisect_left
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from copy import deepcopy
 from functools import partial
 from math import inf
 from typing import NamedTuple
@@ -9,34 +11,24 @@ from typing import NamedTuple
 from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import BackupRepository
 from zkboot.errors import UnknownFact, UnreadableObject
-from zkboot.restore import past_znodes, stream_coverage
-from zkboot.restore.change_series import ChangeSeries, ZnodeEvent, find_series
-from zkboot.restore.history_undos import Undo, ZnodeVersion, list_undos
-from zkboot.restore.recursive_delete import RecursiveDelete, find_recursive_delete
-from zkboot.restore.session_lives import read_session_lives
-from zkboot.restore.stream_coverage import StreamGap
+from zkboot.restore import history_undos, past_znodes, shell_loops, stream_coverage
+from zkboot.restore.history_undos import RecursiveDelete, Undo, ZnodeVersion
+from zkboot.restore.session_lives import SessionLives
+from zkboot.restore.session_runs import MAX_PAUSE_SECONDS, cut_into_runs
+from zkboot.restore.stream_coverage import StreamCoverage, StreamGap
 from zkboot.restore.subtree_diff import is_in_any_subtree
+from zkboot.restore.subtree_restore import PROTECTED_PATHS
+from zkboot.restore.znode_events import ZnodeEvent, infer_events_from_stat, make_events
 from zkboot.stream import search
 from zkboot.stream.point_in_time import LATEST, RestoreChain, RestorePoint
-from zkboot.zookeeper.file_formats.data_files import CLOSE_SESSION
+from zkboot.zookeeper.data.session_reset import EPOCHS_PER_GENERATION
 from zkboot.zookeeper.file_formats.log_blocks import LogBlock
-from zkboot.zookeeper.file_formats.transactions import (
-    CREATE,
-    CREATE2,
-    DELETE_CONTAINER,
-    MULTI,
-    SET_DATA_TYPES,
-    TransactionHeader,
-    ZnodeChange,
-    decode_effect,
-    decode_header,
-)
+from zkboot.zookeeper.file_formats.transactions import decode_effect, decode_header
 from zkboot.zookeeper.file_formats.znode_tree import Subtree, SubtreeDepth, Znode
+from zkboot.zxids import epoch_of
 
-# The beginning of a recursive delete, or of a series of changes, is searched for in this time before its end.
+# If the descendants are not listed, their deletions are searched for in this time before each deletion of the znode.
 SEARCH_SECONDS = 7200.0
-# A seed and `restore --path` raise a parent's sequence counter by creating and deleting a child with such a name.
-COUNTING_CHILD_PATTERN = re.compile("/zkboot-[0-9a-f]+$")
 
 
 class ZnodeHistory(NamedTuple):
@@ -50,12 +42,12 @@ class ZnodeHistory(NamedTuple):
     events: tuple[ZnodeEvent, ...]
     chain: RestoreChain
     since: RestorePoint = LATEST
-    # If `last_deletion` ended a recursive delete: the delete's first zxid, and the number of deleted descendants.
+    # Only for other programs: the first zxid and the number of descendants of `last_deletion`, if it had descendants.
     recursive_delete: tuple[int, int] | None = None
     gaps: tuple[StreamGap, ...] = ()
     deleted_in_gaps: tuple[str, ...] = ()  # the paths of znodes that existed before a gap, and are not in the backup after it
     unread_backup_count: int = 0  # the backups that are older than the chain's backup
-    # The first of the `undos` that ends with a deletion, with the deletions that led up to it.
+    # Only for other programs: the last deletion of the `undos`, with the deletions that led up to it.
     last_deletion: tuple[ZnodeEvent, RecursiveDelete] | None = None
     last_seen_zxid: int = 0  # the last transaction after which the first of `deleted_in_gaps` is known to have existed
     unrelated_backup_names: tuple[str, ...] = ()  # the backups that are not part of this history
@@ -91,11 +83,14 @@ def _read_history(
     covered = stream_coverage.find_stream_coverage(repository, cluster_id, since)
     depth = SubtreeDepth.ALL if include_descendants else SubtreeDepth.ZNODE_ONLY
     chain = covered.chain
-    tree = _read_backup_or_advise(repository, cluster_id, chain.manifest, path, depth)
-    descendants = _DescendantWatch(path)
-    blocks = chain.stream.read_blocks(chain.spans)
-    replayed = _replay_events(tree, blocks if include_descendants else descendants.watch(blocks))
-    events, ephemeral_creations = _collect_needed_events(replayed, since, covered.gaps)
+    lives = SessionLives()
+    tree = _read_backup_or_advise(repository, cluster_id, chain.manifest, path, depth, lives.watch)
+    lives.add_older_sessions(tree.snapshot_sessions)
+    lives_at_backup = deepcopy(lives)
+    descendants = _DescendantWatch(path, since)
+    blocks = lives.watch(chain.stream.read_blocks(chain.spans))
+    replayed = _replay_events(tree, blocks if include_descendants else descendants.watch(blocks), lives)
+    events, ephemeral_creations, hidden_until = _collect_needed_events(replayed, since, covered.gaps, lives)
     last_seen_zxids: dict[str, int] = {}  # of the znodes that were deleted in a gap
     previous_zxid = chain.manifest.last
     for backup in covered.backups_of_gaps:
@@ -106,9 +101,7 @@ def _read_history(
             if name not in znodes and last_seen_zxids.get(name, -1) < changed_zxid:
                 last_seen_zxids[name] = max(previous_zxid, gap_start, changed_zxid)
         previous_zxid = backup.last
-        inferred_events = {event for name, znode in znodes.items() for event in _infer_events_from_stat(name, znode)} - set(
-            events
-        )
+        inferred_events = {event for name, znode in znodes.items() for event in infer_events_from_stat(name, znode)} - set(events)
         events += sorted(
             event for event in inferred_events if any(gap.after_zxid < event.zxid <= gap.last_zxid for gap in covered.gaps)
         )
@@ -126,48 +119,62 @@ def _read_history(
         unrelated_backup_names=covered.unrelated_backup_names,
         unlisted_change_zxid=descendants.last_zxid,
     )
-    restorable_events = _select_restorable_events(events, since, ephemeral_creations) if include_descendants else ()
-    history = _with_undos(history, _read_last_series(history, list(restorable_events)))
-    versions = set(history.former_versions)
+    restorable = list(_select_restorable_events(events, since, ephemeral_creations))
+    if descendants.has_changes and (deletions := [event for event in restorable if event.action == "deleted"]):
+        lives = lives_at_backup
+        undos = _list_undos(history, _add_descendants(chain, restorable, deletions, lives), lives, hidden_until, path)
+    else:
+        undos = _list_undos(history, restorable, lives, hidden_until)
+    undos += _list_undos_without_session(history, undos)
+    last_deletion = history_undos.describe_last_deletion(history.events, undos)
+    history = history._replace(
+        undos=tuple(sorted(undos, key=lambda undo: undo.version.before_zxid)),
+        last_deletion=last_deletion,
+        recursive_delete=last_deletion[1][:2] if last_deletion and last_deletion[1].descendant_count else None,
+    )
     return history._replace(
-        unreachable_versions=frozenset(
-            version for version in versions if not _can_reach(repository, cluster_id, history, version.before_zxid)
+        unreachable_versions=frozenset(_find_unreachable_versions(repository, cluster_id, history, covered)),
+        ephemeral_versions=frozenset(
+            version
+            for version in _list_versions_without_session(history)
+            if _find_creation(events, version) in ephemeral_creations
         ),
-        ephemeral_versions=frozenset(version for version in versions if _find_creation(events, version) in ephemeral_creations),
     )
 
 
 class _DescendantWatch:
     """Finds the last transaction that may concern a znode below a path, without decoding any transaction."""
 
-    def __init__(self, path: str) -> None:
+    def __init__(self, path: str, since: RestorePoint) -> None:
         self._prefix = f"{path.rstrip('/')}/".encode()
+        self._since = since
+        self.has_changes = False  # also before `since`
         self.last_zxid = 0
 
     def watch(self, blocks: Iterable[LogBlock]) -> Iterator[LogBlock]:
         for block in blocks:
-            self.last_zxid = block.find_last_zxid_containing(self._prefix) or self.last_zxid
+            if zxid := block.find_last_zxid_containing(self._prefix):
+                self.has_changes = True
+                if self._since.is_reached_at(zxid, block.timestamp_at(zxid - block.after_zxid - 1)):
+                    self.last_zxid = zxid
             yield block
 
 
-def _replay_events(tree: Subtree, blocks: Iterable[LogBlock]) -> Iterator[tuple[ZnodeEvent, bool]]:
+def _replay_events(tree: Subtree, blocks: Iterable[LogBlock], lives: SessionLives) -> Iterator[tuple[ZnodeEvent, bool]]:
     """Yield the events that the backup's tree shows, and then the stream's, each with whether it creates an ephemeral znode."""
-    for event in sorted(event for name, znode in tree.znodes.items() for event in _infer_events_from_stat(name, znode)):
+    for event in sorted(event for name, znode in tree.znodes.items() for event in infer_events_from_stat(name, znode)):
         yield event, event.action == "created" and tree.znodes[event.path].kind == "ephemeral"
     for block in blocks:
         for record in block.find_records_containing(tree.relevant_byte_patterns):
-            header = decode_header(record)
-            for change in _without_counting_children(header, tree.apply_transaction(record, "the stream")):
-                size = len(change.data) if change.is_create or change.kind in SET_DATA_TYPES else None
-                action, cause = _name_action(change), _name_cause(header)
-                event = ZnodeEvent(header.zxid, header.time_ms / 1000, action, change.path or "/", header.session, size, cause)
-                yield event, change.kind in (CREATE, CREATE2) and bool(change.owner)
+            if changes := tree.apply_transaction(record, "the stream"):
+                header = decode_header(record)
+                yield from make_events(header, changes, lives.commands.get(header.session))
 
 
 def _collect_needed_events(
-    replayed: Iterable[tuple[ZnodeEvent, bool]], since: RestorePoint, gaps: Sequence[StreamGap]
-) -> tuple[list[ZnodeEvent], set[tuple[str, int]]]:
-    """Return the events that the history needs, and the path and zxid of each creation of an ephemeral znode among them.
+    replayed: Iterable[tuple[ZnodeEvent, bool]], since: RestorePoint, gaps: Sequence[StreamGap], lives: SessionLives
+) -> tuple[list[ZnodeEvent], set[tuple[str, int]], float]:
+    """Return the needed events, the path and zxid of each ephemeral creation among them, and the time of the last hidden change.
 
     The time before `since` and before the first gap only has to tell which znodes exist, and which of them are ephemeral. So one
     event stands for each znode of that time, and nothing is kept of a znode that has come and gone.
@@ -177,18 +184,23 @@ def _collect_needed_events(
     events: list[ZnodeEvent] = []
     followed_paths: set[str] = set()  # their later events are needed too, even if a leader's clock dates them before `since`
     ephemeral_creations: set[tuple[str, int]] = set()
+    hidden_until = -inf
     for event, creates_ephemeral in replayed:
         if creates_ephemeral:
             ephemeral_creations.add((event.path, event.zxid))
-        if since.is_reached_at(event.zxid, event.timestamp) or event.zxid > first_gap_start or event.path in followed_paths:
+        is_listed = since.is_reached_at(event.zxid, event.timestamp)
+        if not is_listed and event.action != "created":
+            hidden_until = event.timestamp
+        if is_listed or event.zxid > first_gap_start or event.path in followed_paths:
             events.append(event)
+            lives.writers.add(event.session)
             followed_paths.add(event.path)
         elif event.action == "deleted":
             if forgotten := existing.pop(event.path, None):
                 ephemeral_creations.discard((forgotten.path, forgotten.zxid))
         elif event.action == "created" or event.path not in existing:
             existing[event.path] = event
-    return [*existing.values(), *events], ephemeral_creations
+    return [*existing.values(), *events], ephemeral_creations, hidden_until
 
 
 def _list_ephemeral_creations(znodes: Mapping[str, Znode]) -> set[tuple[str, int]]:
@@ -199,6 +211,27 @@ def _find_creation(events: Iterable[ZnodeEvent], version: ZnodeVersion) -> tuple
     """Return the path and the zxid of the znode's creation, or 0 if that is unknown. A path can be created many times."""
     czxids = (event.zxid for event in events if event.path == version.path and event.action == "created")
     return version.path, max((czxid for czxid in czxids if czxid < version.before_zxid), default=0)
+
+
+def _list_versions_without_session(history: ZnodeHistory) -> list[ZnodeVersion]:
+    streamed = {undo.version for undo in history.undos if undo.selection}
+    return [version for version in history.former_versions if version not in streamed]
+
+
+def _find_unreachable_versions(
+    repository: BackupRepository, cluster_id: str, history: ZnodeHistory, covered: StreamCoverage
+) -> Iterator[ZnodeVersion]:
+    """Each search lists the bucket. So one search answers for all rows between the same gaps and backups of a generation."""
+    can_reach = partial(_can_reach, repository, cluster_id, history)
+    borders = sorted([*(gap.last_zxid for gap in covered.gaps), *(backup.last for backup in covered.backups_of_gaps)])
+    answers: dict[tuple[int, int], bool] = {}
+    for version in (undo.version for undo in reversed(history.undos) if undo.selection):
+        key = epoch_of(version.before_zxid) // EPOCHS_PER_GENERATION, bisect_left(borders, version.before_zxid)
+        if key not in answers:
+            answers[key] = can_reach(version.before_zxid)
+        if not answers[key]:
+            yield version
+    yield from (version for version in _list_versions_without_session(history) if not can_reach(version.before_zxid))
 
 
 def _can_reach(repository: BackupRepository, cluster_id: str, history: ZnodeHistory, before_zxid: int) -> bool:
@@ -217,11 +250,16 @@ def _can_reach(repository: BackupRepository, cluster_id: str, history: ZnodeHist
 
 
 def _read_backup_or_advise(
-    repository: BackupRepository, cluster_id: str, backup: Manifest, path: str, depth: SubtreeDepth
+    repository: BackupRepository,
+    cluster_id: str,
+    backup: Manifest,
+    path: str,
+    depth: SubtreeDepth,
+    watch: Callable[[Iterator[LogBlock]], Iterator[LogBlock]] = iter,
 ) -> Subtree:
     """Return a backup's subtree. If S3 does not deliver the backup, the error names a `--since` that does not need it."""
     try:
-        return past_znodes.read_subtree_from_backup(repository, backup, path, depth)
+        return past_znodes.read_subtree_from_backup(repository, backup, path, depth, watch=watch)
     except UnknownFact as error:
         since = stream_coverage.find_since_after_unreadable(repository, cluster_id, backup.name)
         if since is None:
@@ -229,40 +267,54 @@ def _read_backup_or_advise(
         raise error.with_way_around(f"to see only the later changes, repeat your command with --since {since.text}") from error
 
 
-def _with_undos(history: ZnodeHistory, series: ChangeSeries | None) -> ZnodeHistory:
-    chain = history.chain
+def _list_undos(
+    history: ZnodeHistory, events: Iterable[ZnodeEvent], lives: SessionLives, hidden_until: float, listed_path: str = ""
+) -> list[Undo]:
+    """Return the rows of the known sessions. With `listed_path`, a row for other znodes begins only with a deletion."""
+    gap_ends = [gap.last_zxid for gap in history.gaps]
+    runs = cut_into_runs(
+        events, partial(bisect_left, gap_ends), lambda event: listed_path in ("", event.path) or event.action == "deleted"
+    )
+    undos = history_undos.list_undos(runs, lives)
+    # The search for the descendants' deletions goes back beyond `--since`.
+    unknown_until = [gap.ended_at for gap in history.gaps if gap.ended_at] + ([] if listed_path else [hidden_until])
+    return [
+        undo._replace(may_begin_earlier=True)
+        if any(0 <= undo.first_event.timestamp - time <= MAX_PAUSE_SECONDS for time in unknown_until)
+        else undo
+        for undo in undos
+    ]
 
-    def read_recursive_delete(deletion: ZnodeEvent) -> RecursiveDelete | None:
-        changes = _read_changes_leading_to(chain, deletion)
-        return find_recursive_delete(deletion.path, deletion.zxid, changes, partial(read_session_lives, chain))
 
-    undos = list_undos(history.path, history.events, series, read_recursive_delete)
-    deletions = [(undo.last_event, undo.recursive_delete) for undo in undos if undo.recursive_delete]
-    if not deletions:
-        return history._replace(undos=tuple(undos))
-    found = deletions[0][1]
-    recursive_delete = (found.first_zxid, found.descendant_count) if found.descendant_count else None
-    return history._replace(undos=tuple(undos), recursive_delete=recursive_delete, last_deletion=deletions[0])
+def _list_undos_without_session(history: ZnodeHistory, undos: Sequence[Undo]) -> list[Undo]:
+    """Return the rows of the last overwrite in a gap, and of the last event, unless a session's row takes that back."""
+    changes = [event for event in history.events if event.action != "created"]
+    in_gaps = (
+        event
+        for event in reversed(changes)
+        if event.session is None and any(gap.after_zxid < event.zxid <= gap.last_zxid for gap in history.gaps)
+    )
+    wanted = {next(in_gaps, None)}
+    if changes and (last := changes[-1]) is history.events[-1]:
+        has_expired = last.cause == "expired" and last.path == history.path
+        if not undos or last.session is None or (has_expired and not any("deleted" in undo.counts for undo in undos)):
+            wanted.add(last)
+    return [
+        Undo(ZnodeVersion(event.path, event.zxid), event, event)
+        for event in wanted
+        if event and _has_existed_before(history.events, event)
+    ]
 
 
-def _read_last_series(history: ZnodeHistory, restorable_events: Sequence[ZnodeEvent]) -> ChangeSeries | None:
-    last = next((event for event in reversed(restorable_events) if event.is_undoable_request), None)
-    if last is None:
-        return None
-    since = history.since
-    listed_since = (history.chain.stream.read_timestamp(since.zxid) if since.zxid else since.timestamp) or 0.0
-    gap_ends = (gap.ended_at or gap.began_at or 0.0 for gap in history.gaps if gap.after_zxid < last.zxid)
-    earliest = last.timestamp - SEARCH_SECONDS
-    recent = [event for event in restorable_events if event.timestamp >= earliest or event.zxid >= last.zxid]
-    return find_series(recent, last, max(earliest, listed_since, *gap_ends), partial(read_session_lives, history.chain))
+def _has_existed_before(events: Iterable[ZnodeEvent], change: ZnodeEvent) -> bool:
+    """One transaction can create a znode, and then change or delete it."""
+    return next(event.action for event in events if (event.path, event.zxid) == (change.path, change.zxid)) != "created"
 
 
 def _select_restorable_events(
     events: Iterable[ZnodeEvent], since: RestorePoint, ephemeral_creations: set[tuple[str, int]]
 ) -> Iterator[ZnodeEvent]:
     """Yield the listed events, except those of znodes that are ephemeral, or that belong to ZooKeeper or zkboot."""
-    from zkboot.restore.subtree_restore import PROTECTED_PATHS
-
     ephemeral_paths: set[str] = set()
     for event in events:
         if event.action == "created" and (event.path, event.zxid) in ephemeral_creations:
@@ -274,55 +326,47 @@ def _select_restorable_events(
             yield event
 
 
-def _without_counting_children(header: TransactionHeader, changes: Sequence[ZnodeChange]) -> Sequence[ZnodeChange]:
-    if header.kind != MULTI:
-        return changes
-    transient = {change.path for change in changes if change.is_create} & {change.path for change in changes if change.is_delete}
-    counting = set(filter(COUNTING_CHILD_PATTERN.search, transient))
-    return [change for change in changes if change.path not in counting]
-
-
 def _find_znodes_expected_in_backup(events: Iterable[ZnodeEvent], backup: Manifest) -> dict[str, int]:
     """Return the paths that a backup should have if these events were all that happened before it, each with its last zxid."""
     last_events = {event.path: event for event in events if event.zxid <= backup.last}
     return {path: event.zxid for path, event in last_events.items() if event.action != "deleted"}
 
 
-def _read_changes_leading_to(chain: RestoreChain, deletion: ZnodeEvent) -> Iterator[tuple[TransactionHeader, ZnodeChange]]:
-    """Yield the recent changes of a deleted znode and its descendants, up to that deletion."""
-    earliest = deletion.timestamp - SEARCH_SECONDS
-    for block in chain.stream.read_blocks(chain.spans):
-        is_last = block.last_zxid >= deletion.zxid
-        if is_last or block.timestamp_at(block.transaction_count - 1) >= earliest:
-            for record in block.slice_by_zxid(0, deletion.zxid).find_records_containing([deletion.path.encode()]):
-                header = decode_header(record)
-                if header.time_ms / 1000 >= earliest:
-                    changes = _without_counting_children(header, decode_effect(record, "the stream").changes)
-                    yield from ((header, change) for change in changes if f"{change.path}/".startswith(f"{deletion.path}/"))
-        if is_last:
+def _add_descendants(
+    chain: RestoreChain, events: Sequence[ZnodeEvent], deletions: Sequence[ZnodeEvent], lives: SessionLives
+) -> Iterator[ZnodeEvent]:
+    """Return a znode's events together with those of its descendants before each deletion. This reads the stream again.
+
+    ZooKeeper has no recursive delete: clients delete the descendants one after the other, and then the znode itself.
+    """
+    lives.writers.update(event.session for event in events)
+    return heapq.merge(_read_descendants_events(chain, deletions, lives), events, key=lambda event: event.zxid)
+
+
+def _read_descendants_events(chain: RestoreChain, deletions: Sequence[ZnodeEvent], lives: SessionLives) -> Iterator[ZnodeEvent]:
+    prefix = f"{deletions[0].path}/"
+    zxids = [deletion.zxid for deletion in deletions]
+    ephemeral_paths = set()
+
+    def leads_to_deletion(zxid: int, timestamp: float) -> bool:
+        return zxid <= zxids[-1] and deletions[bisect_left(zxids, zxid)].timestamp - timestamp <= SEARCH_SECONDS
+
+    for block in lives.watch(chain.stream.read_blocks(chain.spans)):
+        if block.after_zxid >= zxids[-1] and block.timestamp_at(0) > deletions[-1].timestamp + shell_loops.MAX_EXPIRY_SECONDS:
+            lives.read_until = block.timestamp_at(0)
             return
-
-
-def _infer_events_from_stat(path: str, znode: Znode) -> list[ZnodeEvent]:
-    stat = znode.stat
-    size = len(znode.data)
-    created = ZnodeEvent(stat.czxid, stat.ctime / 1000, "created", path, None, size if stat.mzxid == stat.czxid else None)
-    if stat.mzxid == stat.czxid:
-        return [created]
-    return [created, ZnodeEvent(stat.mzxid, stat.mtime / 1000, "changed", path, None, size)]
-
-
-def _name_action(change: ZnodeChange) -> str:
-    if change.is_create:
-        return "created"
-    if change.is_delete:
-        return "deleted"
-    return "changed" if change.kind in SET_DATA_TYPES else "ACLs changed"
-
-
-def _name_cause(header: TransactionHeader) -> str | None:
-    if header.kind == DELETE_CONTAINER:
-        return "expired"
-    if header.kind == CLOSE_SESSION:
-        return "session ended"
-    return "recovery" if header.kind == MULTI and not header.session else None
+        if not leads_to_deletion(block.after_zxid + 1, lives.read_until):
+            continue
+        for record in block.find_records_containing([prefix.encode()]):
+            header = decode_header(record)
+            if not leads_to_deletion(header.zxid, header.time_ms / 1000):
+                continue
+            changes = [change for change in decode_effect(record, "the stream").changes if change.path.startswith(prefix)]
+            for event, creates_ephemeral in make_events(header, changes, lives.commands.get(header.session)):
+                if creates_ephemeral:
+                    ephemeral_paths.add(event.path)
+                elif event.path not in ephemeral_paths:
+                    lives.writers.add(event.session)
+                    yield event
+                elif event.action == "deleted":
+                    ephemeral_paths.remove(event.path)

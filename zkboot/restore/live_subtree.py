@@ -6,7 +6,7 @@ kazoo's own transactions cannot create containers or znodes with a TTL. So this 
 
 import struct
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from itertools import groupby
 from typing import Any
 
@@ -56,7 +56,16 @@ class OverQuota(ZkbootError):
 
 def read_live_subtree(session: Session, root: str, excluded_paths: Sequence[str] = ()) -> dict[str, Znode]:
     """Return the znode `root` and its descendants as they are now, without `excluded_paths`; {} if `root` does not exist."""
+    return read_live_znodes(session, root, lambda path: path not in excluded_paths)[0]
+
+
+def read_live_znodes(session: Session, root: str, is_wanted: Callable[[str], bool]) -> tuple[dict[str, Znode], set[str]]:
+    """Return `root` and the wanted znodes below it as they are now, and the paths of those that have unwanted children.
+
+    The descendants of an unwanted znode are not read.
+    """
     znodes: dict[str, Znode] = {}
+    unread_parents = set()
     pending = deque([root])
     while pending:
         batch = [pending.popleft() for _ in range(min(ZNODES_PER_BATCH, len(pending)))]
@@ -75,9 +84,11 @@ def read_live_subtree(session: Session, root: str, excluded_paths: Sequence[str]
             znodes[path] = Znode(
                 data or b"", converted_acls, _convert_client_stat(stat, acl_stat.aversion), data is None, has_session
             )
-            child_paths = (f"{path.rstrip('/')}/{child}" for child in children)
-            pending += [child for child in child_paths if child not in excluded_paths]
-    return znodes
+            wanted = list(filter(is_wanted, (f"{path.rstrip('/')}/{child}" for child in children)))
+            if len(wanted) < len(children):
+                unread_parents.add(path)
+            pending += wanted
+    return znodes, unread_parents
 
 
 def await_read(session: Session, path: str, answer: Any) -> Any:

@@ -46,12 +46,23 @@ def read_znodes_at(
     branch: str = "/",
 ) -> dict[str, Znode]:
     """Return the subtree at `path` as it was at the chain's end; {} if it did not exist. Raises DamagedData, UnknownFact."""
+    return read_subtree_at(repository, chain, path, depth, branch).znodes
+
+
+def read_subtree_at(
+    repository: BackupRepository,
+    chain: point_in_time.RestoreChain,
+    path: str,
+    depth: SubtreeDepth = SubtreeDepth.ALL,
+    branch: str = "/",
+) -> Subtree:
+    """Return the subtree at the chain's end, ready for later transactions. Raises DamagedData, UnknownFact."""
     tree = read_subtree_from_backup(repository, chain.manifest, path, depth, branch)
     with replay.advise_earlier_point():
         for block in chain.stream.read_blocks(chain.spans):
             for record in block.find_records_containing(tree.relevant_byte_patterns):
                 tree.apply_transaction(record, "the stream")
-    return tree.znodes
+    return tree
 
 
 def read_later_blocks(chain: point_in_time.RestoreChain) -> Iterator[log_blocks.LogBlock]:
@@ -67,11 +78,16 @@ def read_later_blocks(chain: point_in_time.RestoreChain) -> Iterator[log_blocks.
 
 
 def read_subtree_from_backup(
-    repository: BackupRepository, manifest: Manifest, path: str, depth: SubtreeDepth = SubtreeDepth.ALL, branch: str = "/"
+    repository: BackupRepository,
+    manifest: Manifest,
+    path: str,
+    depth: SubtreeDepth = SubtreeDepth.ALL,
+    branch: str = "/",
+    watch: Callable[[Iterator[log_blocks.LogBlock]], Iterator[log_blocks.LogBlock]] = iter,
 ) -> Subtree:
     """Return the subtree at `path` as it was at the end of a backup. The stream is not read."""
     tree = Subtree(path, depth, branch)
-    for block in read_backup_blocks(repository, manifest, tree.load_snapshot):
+    for block in watch(read_backup_blocks(repository, manifest, tree.load_snapshot)):
         for record in block.find_records_containing(tree.relevant_byte_patterns):
             tree.apply_transaction(record, manifest.name)
     return tree

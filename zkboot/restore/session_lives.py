@@ -1,39 +1,61 @@
-"""Reads when sessions were opened and when they ended. That tells the run of a script from an application, which goes on."""
+"""Notes, while the stream is read, when sessions were opened and when they ended, and which of them are zkboot's own commands."""
 
-from collections.abc import Callable, Collection, Mapping
-from math import inf
+from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
-from zkboot.stream.point_in_time import RestoreChain
+from zkboot.restore import command_marks
 from zkboot.zookeeper.file_formats.data_files import CLOSE_SESSION, CREATE_SESSION
+from zkboot.zookeeper.file_formats.log_blocks import LogBlock
 from zkboot.zookeeper.file_formats.transactions import decode_header
-
-# A program that is killed, and `zkCli.sh` with one command, leave their session to expire. That takes up to 40 s by default.
-MAX_EXPIRY_SECONDS = 60.0
 
 
 class SessionLife(NamedTuple):
-    """The times are in seconds since 1970, and infinite where the stream does not have them."""
+    """The times are in seconds since 1970, and None if what was read does not have them. A local session has neither."""
 
-    opened_at: float = -inf
-    ended_at: float = inf
-
-    def outlives(self, other: "SessionLife") -> bool:
-        """Whether the other session has ended, and this one went on."""
-        return self.ended_at > other.ended_at + MAX_EXPIRY_SECONDS
+    opened_at: float | None = None
+    ended_at: float | None = None
+    open_before: float | None = None  # without `opened_at`: a time at which the session is known to have been open
 
 
-SessionLivesReader = Callable[[Collection[int]], Mapping[int, SessionLife]]
+class SessionLives:
+    """A busy ensemble has millions of sessions. So a session is forgotten at its end, unless it is one of the `writers`."""
 
+    def __init__(self) -> None:
+        self.writers: set[int | None] = set()
+        self.commands: dict[int, str] = {}
+        self.read_until = 0.0  # the time of the last transaction that was read
+        self._opened_at: dict[int, float] = {}
+        self._ended_at: dict[int, float] = {}
+        self._first_read_at: float | None = None
+        self._older_sessions: set[int] = set()
 
-def read_session_lives(chain: RestoreChain, sessions: Collection[int]) -> dict[int, SessionLife]:
-    """Return the life of each of these sessions. This reads the chain's whole stream. Raises DamagedData, UnknownFact."""
-    lives = dict.fromkeys(sessions, SessionLife())
-    kinds = [kind.to_bytes(4, signed=True) for kind in (CREATE_SESSION, CLOSE_SESSION)]
-    for block in chain.stream.read_blocks(chain.spans):
-        for header in map(decode_header, block.find_records_containing(kinds)):
-            if header.session in lives and header.kind == CREATE_SESSION:
-                lives[header.session] = SessionLife(header.time_ms / 1000)
-            elif header.session in lives and header.kind == CLOSE_SESSION:
-                lives[header.session] = lives[header.session]._replace(ended_at=header.time_ms / 1000)
-    return lives
+    def add_older_sessions(self, sessions: set[int]) -> None:
+        """Note the sessions that were open before the first transaction that is read."""
+        self._older_sessions = sessions
+
+    def watch(self, blocks: Iterable[LogBlock]) -> Iterator[LogBlock]:
+        """Yield the blocks. The caller adds a block's `writers` before it asks for the next block."""
+        for block in blocks:
+            self._note_beginnings(block)
+            yield block
+            self._note_ends(block)
+
+    def _note_beginnings(self, block: LogBlock) -> None:
+        if block.transaction_count:
+            self._first_read_at = self._first_read_at or block.timestamp_at(0)
+            self.read_until = block.timestamp_at(block.transaction_count - 1)
+        self._opened_at.update(block.find_session_times(CREATE_SESSION))
+        for record in block.find_records_containing(command_marks.MARK_BYTE_PATTERNS):
+            if command := command_marks.find_marked_command(record):
+                self.commands[decode_header(record).session] = command
+
+    def _note_ends(self, block: LogBlock) -> None:
+        for session, ended_at in block.find_session_times(CLOSE_SESSION):
+            if session in self.writers:
+                self._ended_at[session] = ended_at
+            else:
+                self._opened_at.pop(session, None)
+
+    def get_life(self, session: int) -> SessionLife:
+        open_before = self._first_read_at if session in self._older_sessions else None
+        return SessionLife(self._opened_at.get(session), self._ended_at.get(session), open_before)

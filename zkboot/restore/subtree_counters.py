@@ -4,7 +4,7 @@ Each number costs two writes, so the answer should be low. But it must cover the
 point, and the numbers that a recovery skipped, because lost writes may have drawn those.
 """
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from contextlib import suppress
 from typing import NamedTuple
 
@@ -24,30 +24,37 @@ class LaterUse(NamedTuple):
     """What the stream shows of a subtree's znodes after the restore point."""
 
     counters: dict[str, int]  # by parent: its counter after the highest number that was drawn or skipped
-    deleted_paths: set[str]
+    deleted_paths: Collection[str]
+    writers: dict[str, tuple[int, ...]]  # by znode: the first two sessions that have written it; none if only the server has
 
 
 def find_later_use(later_blocks: Iterable[LogBlock], tree: ZnodesByPath, top: str) -> LaterUse:
-    later = LaterUse({}, set())
+    counters: dict[str, int] = {}
+    deleted_paths = set()
+    writers: dict[str, tuple[int, ...]] = {}
     for block in later_blocks:
         if top.encode() not in block.data:
             continue
         for session, kind, encoded_path, _, counter, _ in block.iter_operations():
             path = encoded_path.decode(errors="replace")
+            if kind == DELETE and path not in tree:
+                writers.pop(path, None)
+            elif path.startswith(top):
+                known = writers.get(path, ())
+                writers[path] = (*known, session)[:2] if session and session not in known else known
             if kind == DELETE and path in tree:
-                later.deleted_paths.add(path)
+                deleted_paths.add(path)
             # Only a seed that skips numbers creates znodes without a session.
             elif kind == CREATE and (not session or SEQUENTIAL_SUFFIX_PATTERN.search(path)) and parent_path(path) in tree:
                 parent = parent_path(path)
-                later.counters[parent] = max(counter, later.counters.get(parent, 0))
-    return later
+                counters[parent] = max(counter, counters.get(parent, 0))
+    return LaterUse(counters, deleted_paths, writers)
 
 
 def with_needed_counters(
-    repository: BackupRepository, chain: RestoreChain, tree: ZnodesByPath, top: str, branch: str = "/"
+    repository: BackupRepository, chain: RestoreChain, tree: ZnodesByPath, later: LaterUse, top: str, branch: str = "/"
 ) -> dict[str, Znode]:
     """Return the subtree at `top` with the counters that its restore must reach. Raises UnknownFact."""
-    later = find_later_use(past_znodes.read_later_blocks(chain), tree, top)
     # Only a stream that reaches a parent's deletion shows all numbers that were drawn there.
     counters = _find_counters_unused_since_import(
         repository, chain, {path: tree[path] for path in later.deleted_paths}, top, branch

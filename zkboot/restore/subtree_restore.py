@@ -1,11 +1,12 @@
 """`zkboot restore --path`: brings one znode and its descendants back, while the ensemble serves.
 
 The past znodes come from a backup and the stream. They are compared with the live znodes, and only the differences are written.
+With `--session`, `session_undo` finds the past znodes instead.
 """
 
 import json
 import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager, suppress
 from functools import partial
 from typing import NamedTuple
@@ -24,12 +25,15 @@ from zkboot.restore import (
     subtree_diff,
     subtree_load,
 )
+from zkboot.restore.session_changes import Conflict
+from zkboot.restore.session_selection import SessionSelection
 from zkboot.restore.subtree_caveats import KindChange, MissingEphemeral, NewestSubtreeReader
 from zkboot.restore.subtree_diff import AclChange, SubtreePlan, ZnodesByPath, is_in_any_subtree
 from zkboot.restore.subtree_load import ServerCapacity
 from zkboot.restore.subtree_writer import PlanWriter
 from zkboot.settings.loading import Settings
 from zkboot.stream import search
+from zkboot.stream.point_in_time import RestoreChain
 from zkboot.text import escape_unprintable, format_time, quote_for_shell
 from zkboot.world import World
 from zkboot.zookeeper.file_formats.znode_tree import Znode, parse_znode_path
@@ -43,6 +47,10 @@ RETRY_ADVICE = "run the command again: it writes what is still missing"
 KIND_ADVICE = "to restore the kind, stop the znode's clients, delete the znode, and run the command again"
 EPHEMERALS_WARNING = (
     "Ephemeral znodes do not come back. Restart their clients, which may still believe that they hold a lock or are registered"
+)
+LOST_WRITES_WARNING = (
+    "For Kafka, Solr or ClickHouse that is a loss of writes, which needs repairs (docs/after-lost-writes.md). To take back only"
+    " one session's changes, use its command from"
 )
 PROGRESS_LINE_SECONDS = 5.0
 REQUEST_OVERHEAD_BYTES = 1024  # the room in a request for everything except its operations
@@ -95,6 +103,21 @@ class PastSubtree(NamedTuple):
     gap_reason: str  # why the znodes are older than the requested restore point; "" if they are not
     read_newest: NewestSubtreeReader = lambda top, zxid: {}
     warning: str = ""  # why the clients may have seen other data at the restore point
+    later_writers: Mapping[str, tuple[int, ...]] | None = None  # see `LaterUse`; None if the stream was not searched for them
+
+
+def make_past_subtree(chain: RestoreChain, tree: ZnodesByPath, read_newest: NewestSubtreeReader) -> PastSubtree:
+    timestamp = chain.entry.started_at if chain.last_timestamp is None else chain.last_timestamp
+    backup_name = chain.manifest.name if chain.last_timestamp is None else ""
+    return PastSubtree(tree, chain.last_zxid, timestamp, backup_name, chain.gap_reason, read_newest, chain.warning)
+
+
+def read_cluster_id(world: World, settings: Settings) -> str:
+    """Raises UnknownFact."""
+    recorded = records.read_record(world.store, settings.cluster)
+    if recorded is None:
+        raise UnknownFact(f"cluster {settings.cluster} has no record: zkboot writes it again as soon as the ensemble serves")
+    return recorded[0].cluster_id
 
 
 def make_past_subtree_reader(
@@ -105,21 +128,16 @@ def make_past_subtree_reader(
     To save memory, the function keeps only `branch` with its ancestors and descendants.
     """
     restore_point = restore_point_parser.parse_restore_point(before)
-    recorded = records.read_record(world.store, settings.cluster)
-    if recorded is None:
-        raise UnknownFact(f"cluster {settings.cluster} has no record: zkboot writes it again as soon as the ensemble serves")
-    restore_chain = search.find_restore_chain(repository, restore_point, recorded[0].cluster_id)
+    cluster_id = read_cluster_id(world, settings)
+    restore_chain = search.find_restore_chain(repository, restore_point, cluster_id)
     search.require_known_epoch(repository, restore_point, restore_chain)
-    timestamp = restore_chain.entry.started_at if restore_chain.last_timestamp is None else restore_chain.last_timestamp
-    backup_name = restore_chain.manifest.name if restore_chain.last_timestamp is None else ""
-    read_newest = partial(subtree_caveats.read_newest_subtree, repository, recorded[0].cluster_id)
+    read_newest = partial(subtree_caveats.read_newest_subtree, repository, cluster_id)
 
     def read_past(top: str) -> PastSubtree:
         tree = past_znodes.read_znodes_at(repository, restore_chain, top, branch=branch)
-        tree = subtree_counters.with_needed_counters(repository, restore_chain, tree, top, branch)
-        return PastSubtree(
-            tree, restore_chain.last_zxid, timestamp, backup_name, restore_chain.gap_reason, read_newest, restore_chain.warning
-        )
+        later = subtree_counters.find_later_use(past_znodes.read_later_blocks(restore_chain), tree, top)
+        tree = subtree_counters.with_needed_counters(repository, restore_chain, tree, later, top, branch)
+        return make_past_subtree(restore_chain, tree, read_newest)._replace(later_writers=later.writers)
 
     return read_past
 
@@ -134,6 +152,10 @@ class SubtreeComparison(NamedTuple):
     kept_acl_paths: tuple[str, ...] = ()  # the znodes whose ACLs stay as they are, because the backup's cannot be trusted
     missing_ephemerals: tuple[MissingEphemeral, ...] = ()
     heap_warning: str = ""
+    delete_newer: bool = False
+    selection: SessionSelection | None = None  # None if the whole subtree goes back
+    conflicts: tuple[Conflict, ...] = ()
+    stream_warning: str = ""  # what the stream's later writes mean for this plan
 
 
 def compare_with_past(
@@ -144,10 +166,7 @@ def compare_with_past(
     Raises CommandRefused if the znode did not exist at the restore point, or cannot be restored.
     """
     with ensemble.open_session() as session:
-        session.await_result(session.client.sync_async("/"))  # this node's server may be behind
-        top = next(
-            (ancestor for ancestor in sorted(subtree_diff.list_ancestors([path])) if not znode_exists(session, ancestor)), path
-        )
+        top = find_highest_missing_ancestor(session, path)
     past = read_past(top)
     past_znodes_by_path = {
         name: znode
@@ -163,18 +182,47 @@ def compare_with_past(
     with ensemble.open_session() as session:  # only now: reading the past can take minutes
         session.await_result(session.client.sync_async("/"))
         current = live_subtree.read_live_subtree(session, path, PROTECTED_PATHS)
-    kept_acl_paths = subtree_caveats.find_untrusted_acls(past_znodes_by_path, current)
-    for name in kept_acl_paths:
-        past_znodes_by_path[name] = past_znodes_by_path[name]._replace(acl=current[name].acl)
-    plan = subtree_diff.plan_subtree_restore(past_znodes_by_path, current, delete_newer)
-    require_restorable(past_znodes_by_path, current, plan, ensemble.max_request_bytes)
+    comparison = compare_znodes(ensemble, path, past._replace(tree=past_znodes_by_path), current, delete_newer, reuse_numbers)
+    return comparison._replace(stream_warning=_describe_lost_writes(comparison))
+
+
+def find_highest_missing_ancestor(session: Session, path: str) -> str:
+    """Return `path` itself if all its ancestors exist."""
+    session.await_result(session.client.sync_async("/"))  # this node's server may be behind
+    return next((name for name in sorted(subtree_diff.list_ancestors([path])) if not znode_exists(session, name)), path)
+
+
+def compare_znodes(
+    ensemble: LiveEnsemble, path: str, past: PastSubtree, current: ZnodesByPath, delete_newer: bool, reuse_numbers: bool
+) -> SubtreeComparison:
+    """Plan the writes that turn the `current` znodes into the past ones. Raises CommandRefused if they cannot be written."""
+    kept_acl_paths = subtree_caveats.find_untrusted_acls(past.tree, current)
+    wanted = {**past.tree, **{name: past.tree[name]._replace(acl=current[name].acl) for name in kept_acl_paths}}
+    plan = subtree_diff.plan_subtree_restore(wanted, current, delete_newer)
+    require_restorable(wanted, current, plan, ensemble.max_request_bytes)
     if reuse_numbers:
         plan = plan._replace(counter_advances=())
     subtree_load.require_room(plan, ensemble.capacity)
-    kind_changes = tuple(subtree_caveats.find_kind_changes(past_znodes_by_path, current, path, past.read_newest))
-    missing_ephemerals = tuple(subtree_caveats.find_missing_ephemerals(past_znodes_by_path, current))
+    kind_changes = tuple(subtree_caveats.find_kind_changes(wanted, current, path, past.read_newest))
+    missing_ephemerals = tuple(subtree_caveats.find_missing_ephemerals(wanted, current))
     heap_warning = subtree_load.describe_need_for_raised_heap(plan, ensemble.capacity)
-    return SubtreeComparison(path, past, plan, kind_changes, kept_acl_paths, missing_ephemerals, heap_warning)
+    return SubtreeComparison(path, past, plan, kind_changes, kept_acl_paths, missing_ephemerals, heap_warning, delete_newer)
+
+
+def _describe_lost_writes(comparison: SubtreeComparison) -> str:
+    """Return a warning if the plan takes back the writes of several sessions, or if the stream cannot rule that out."""
+    writers, plan = comparison.past.later_writers, comparison.plan
+    if writers is None:
+        return ""
+    paths = {change.path for changes in (plan.ordered_changes, plan.acl_changes) for change in changes}
+    if len({session for path in paths for session in writers.get(path, ())}) > 1:
+        verb = "takes"
+    elif len(paths) > 1 and not paths <= writers.keys():
+        verb = "may take"
+    else:
+        return ""
+    listing = f"`{format_history_command(comparison.path)} --below`"
+    return f"This {verb} back the writes of more than one session. {LOST_WRITES_WARNING} {listing}"
 
 
 def require_restorable(past: ZnodesByPath, current: ZnodesByPath, plan: SubtreePlan, max_request_bytes: int) -> None:
@@ -199,9 +247,10 @@ def format_history_command(path: str) -> str:
     return f"zkboot history {quote_for_shell(path)}"
 
 
-def format_restore_command(path: str, zxid: int) -> str:
-    """Return the command that brings a subtree back as it was before this transaction."""
-    return f"zkboot restore --path {quote_for_shell(path)} --before {zxid:#x}"
+def format_restore_command(path: str, zxid: int, selection: SessionSelection | None = None) -> str:
+    """Return the command that takes back the changes of a subtree from this transaction on: the selected ones, or else all."""
+    command = f"zkboot restore --path {quote_for_shell(path)} --before {zxid:#x}"
+    return f"{command} {selection.format_flags()}" if selection else command
 
 
 def znode_exists(session: Session, path: str) -> bool:
@@ -213,21 +262,25 @@ def is_ancestor_or_in_subtree(name: str, path: str) -> bool:
     return name == path or is_in_any_subtree(name, [path]) or is_in_any_subtree(path, [name])
 
 
-def apply_subtree_plan(ensemble: LiveEnsemble, plan: SubtreePlan, log: Callable[[str], None]) -> None:
-    """Write the plan's changes. If the ensemble refuses a change, or a signal arrives, the error says how much was written."""
+def apply_subtree_plan(
+    ensemble: LiveEnsemble, plan: SubtreePlan, log: Callable[[str], None], begin: Callable[[Session], None] = lambda session: None
+) -> None:
+    """Write the plan's changes. If the ensemble refuses a change, or a signal arrives, the error says how much was written.
+
+    `begin` gets the session before its first write.
+    """
     writer = PlanWriter(plan, ensemble.max_transaction_bytes, ensemble.capacity)
     next_line_at = time.monotonic() + PROGRESS_LINE_SECONDS
     try:
-        with (
-            ensemble.open_session() as session,
-            progress.show_progress_bar("writing", writer.total, "writes") as advance_progress,
-        ):
+        with ensemble.open_session() as session:
+            begin(session)
             try:
-                for count in writer.write(session):
-                    advance_progress(count)
-                    if progress.output_terminal is None and time.monotonic() >= next_line_at:
-                        next_line_at = time.monotonic() + PROGRESS_LINE_SECONDS
-                        log(writer.describe_progress())
+                with progress.show_progress_bar("writing", writer.total, "writes") as advance_progress:
+                    for count in writer.write(session):
+                        advance_progress(count)
+                        if progress.output_terminal is None and time.monotonic() >= next_line_at:
+                            next_line_at = time.monotonic() + PROGRESS_LINE_SECONDS
+                            log(writer.describe_progress())
             except UnknownFact:
                 raise
             except ZkbootError as error:  # the ensemble has refused a change
@@ -270,27 +323,44 @@ def format_comparison(comparison: SubtreeComparison) -> str:
             for counter in plan.counter_advances
         ],
         "keep": list(plan.kept_paths),
+        "do not touch": [f"{one.path} ({one.later_change} since): {advise_on_conflict(one)}" for one in comparison.conflicts],
         "cannot restore the kind of": [change.describe() for change in comparison.kind_changes],
         "cannot restore the ACLs of": [f"{path} (they are lost or doubtful in the backup)" for path in comparison.kept_acl_paths],
         "leave out": [f"{path} (ephemeral, of session {session})" for path, session in comparison.missing_ephemerals],
     }
-    lines = [f"{comparison.path} {describe_restore_point(comparison.past)}, compared with now:"]
+    lines = [f"{comparison.path} {_describe_target(comparison)}, compared with now:"]
     for action, paths in lists.items():
         lines += [f"  {action} {escape_unprintable(path)}" for path in paths[:MAX_LINES_PER_LIST]]
         if len(paths) > MAX_LINES_PER_LIST:
             lines.append(f"  {action} {len(paths) - MAX_LINES_PER_LIST} more (--json shows all)")
-    kept_clause = f"; {len(plan.kept_paths)} came later and stay (--delete-newer deletes them)" if plan.kept_paths else ""
     counts = (
         f"{len(plan.creations)} to create, {len(plan.data_changes) + len(plan.acl_changes)} to change, "
         f"{len(plan.deletions)} to delete"
     )
+    if plan.kept_paths:
+        reason = "they have children that stay" if comparison.delete_newer else "--delete-newer deletes them"
+        counts += f"; {len(plan.kept_paths)} came later and stay ({reason})"
+    if comparison.conflicts:
+        counts += f"; {len(comparison.conflicts)} stay as others have left them"
+    if comparison.stream_warning:
+        lines.append(f"WARNING: {comparison.stream_warning}.")
     if any(change.may_expire for change in comparison.kind_changes):
         lines.append(f"WARNING: The server deletes a container or a znode with a TTL that has no children; {KIND_ADVICE}.")
     if comparison.missing_ephemerals:
         lines.append(f"WARNING: {EPHEMERALS_WARNING}.")
     if comparison.heap_warning:
         lines.append(comparison.heap_warning)
-    return "\n".join([*lines, *describe_side_effects(plan), f"{counts}{kept_clause}"])
+    return "\n".join([*lines, *describe_side_effects(plan), counts])
+
+
+def advise_on_conflict(conflict: Conflict) -> str:
+    """Return how to overwrite the later change too. A restore of a parent would take back the writes below it as well."""
+    path = quote_for_shell(conflict.path)
+    if not conflict.before_zxid:
+        return f"to delete it anyway, run `zkboot delete {path}`"
+    if conflict.is_parent:
+        return f"to overwrite it, let your client write what `zkboot show {path} --before {conflict.before_zxid:#x}` shows"
+    return f"to overwrite it, run `{format_restore_command(conflict.path, conflict.before_zxid)}`"
 
 
 def describe_side_effects(plan: SubtreePlan) -> Iterator[str]:
@@ -319,8 +389,10 @@ def require_lasting(comparison: SubtreeComparison) -> None:
 
 def describe_result(comparison: SubtreeComparison) -> str:
     """Return the last line of a restore that has written its plan."""
-    when = describe_restore_point(comparison.past)
+    when = _describe_target(comparison)
     missing = ["the kinds or ACLs that the plan names"] if comparison.kind_changes or comparison.kept_acl_paths else []
+    if comparison.conflicts:
+        missing.append(f"the znodes that others have changed since, which the plan names ({len(comparison.conflicts):,})")
     if comparison.missing_ephemerals:
         missing.append(
             f"the ephemeral znodes that the plan names ({len(comparison.missing_ephemerals):,}): restart their clients"
@@ -346,6 +418,8 @@ def format_comparison_json(comparison: SubtreeComparison) -> str:
             "delete": [change.path for change in plan.deletions],
             "count_on": {counter.path: counter.past for counter in plan.counter_advances},
             "keep": plan.kept_paths,
+            "conflicts": {conflict.path: advise_on_conflict(conflict) for conflict in comparison.conflicts},
+            "stream_warning": comparison.stream_warning or None,
             "keep_acls": comparison.kept_acl_paths,
             "missing_ephemerals": dict(comparison.missing_ephemerals),
             "heap_warning": comparison.heap_warning or None,
@@ -354,6 +428,15 @@ def format_comparison_json(comparison: SubtreeComparison) -> str:
             "seconds": 0 if plan.is_empty else subtree_load.estimate_seconds(plan),
         }
     )
+
+
+def _describe_target(comparison: SubtreeComparison) -> str:
+    past, selection = comparison.past, comparison.selection
+    if selection is None:
+        return describe_restore_point(past)
+    until = f" up to {selection.until_zxid:#x}" if selection.until_zxid else ""
+    warning = f" (WARNING: {past.warning})" if past.warning else ""
+    return f"without the changes of {selection.describe()} after {past.last_zxid:#x}{until}{warning}"
 
 
 def describe_restore_point(past: PastSubtree) -> str:

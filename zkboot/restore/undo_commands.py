@@ -12,6 +12,8 @@ from kazoo.security import READ_ACL_UNSAFE
 
 from zkboot.backup.repository import BackupRepository
 from zkboot.errors import UnknownFact, ZkbootError
+from zkboot.restore import command_marks
+from zkboot.restore.session_selection import select_session
 from zkboot.restore.subtree_diff import SubtreePlan
 from zkboot.restore.subtree_restore import format_restore_command
 from zkboot.restore.znode_deletion import Subtree, Survey
@@ -55,6 +57,7 @@ def find_memory_problem(subtree: Subtree, survey: Survey, limit_bytes: int) -> s
 def begin_deletion(session: Session, subtree: Subtree) -> Iterator[str]:
     """Write the deletion's marker, and yield the sentences with the commands that undo the deletion."""
     yield f"to undo this, run `{format_restore_command(subtree.path, session.client.last_zxid + 1)}`"
+    command_marks.write_mark(session, "delete")
     path = _get_marker_path(subtree)
     try:
         with suppress(NoNodeError):  # an operator has deleted a copied /zkboot
@@ -73,13 +76,18 @@ def end_deletion(session: Session, subtree: Subtree) -> None:
         session.await_result(session.client.delete_async(_get_marker_path(subtree)))
 
 
-def describe_undo_of_restore(session: Session, path: str, plan: SubtreePlan) -> str:
-    """Return the sentence with the command that takes back a restore which has not begun to write."""
-    if any(change.path == path for change in plan.creations):  # no restore can go back to a znode that does not exist
-        return f"to undo this, run `zkboot delete {quote_for_shell(path)}`"
+def begin_restore(session: Session, path: str, plan: SubtreePlan, has_stream: bool) -> str:
+    """Mark the session as that of a restore, and return the sentence with the command that takes back its writes."""
+    command_marks.write_mark(session, "restore")
     session.await_result(session.client.sync_async("/"))  # the answer sets `last_zxid`
-    command = format_restore_command(path, session.client.last_zxid + 1)
-    return f"to undo this, run `{command}{' --delete-newer' if plan.creations else ''}`"
+    top = min([path, *(change.path for change in plan.ordered_changes), *(acls.path for acls in plan.acl_changes)], key=len)
+    selection = select_session(session.client.client_id[0]) if has_stream else None
+    command = format_restore_command(top, session.client.last_zxid + 1, selection) + " --delete-newer" * bool(plan.creations)
+    if has_stream:
+        return f"to undo this, run `{command}`"
+    if any(change.path == top for change in plan.creations):  # no restore can go back to a znode that does not exist
+        command = f"zkboot delete {quote_for_shell(path)}"
+    return f"to undo this, run `{command}`. The stream is off, so that also takes back the clients' later writes in the subtree"
 
 
 def _get_marker_path(subtree: Subtree) -> str:

@@ -32,7 +32,7 @@ class RecordBatch(NamedTuple):
     @property
     def may_change_znodes(self) -> bool:
         """Whether any of the records may change a znode."""
-        return any(map(data_files._payload_changes_tree, self.payloads))
+        return any(map(data_files.payload_changes_tree, self.payloads))
 
 
 class CommittedLogReader:

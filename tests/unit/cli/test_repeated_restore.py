@@ -34,7 +34,7 @@ def member(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(subtree_restore, "compare_with_past", MagicMock(return_value=comparison))
     monkeypatch.setattr(subtree_restore, "make_past_subtree_reader", MagicMock())
     monkeypatch.setattr(subtree_restore, "LiveEnsemble", MagicMock())
-    for name in ("find_bucket_problem", "describe_undo_of_restore"):
+    for name in ("find_bucket_problem", "begin_restore"):
         monkeypatch.setattr(undo_commands, name, MagicMock(return_value=""))
 
 

@@ -54,7 +54,8 @@ def find_counter(
     past = past_znodes.read_znodes_at(repository, chain, "/ids")
     if not is_readable:
         bucket.unreadable.add(f"{BACKUPS_PREFIX}{backup.name}{MANIFEST_SUFFIX}")
-    tree = subtree_counters.with_needed_counters(repository, chain, past, "/ids")
+    later = subtree_counters.find_later_use(past_znodes.read_later_blocks(chain), past, "/ids")
+    tree = subtree_counters.with_needed_counters(repository, chain, past, later, "/ids")
     return tree["/ids"].stat.children_ever_created
 
 

@@ -177,7 +177,7 @@ def _read_record(file: BinaryIO, path: str, offset: int, max_record_bytes: int) 
         raise DamagedData(f"{path}, offset {offset}: a record of {length} bytes is too short for a transaction")
     end_offset = offset + RECORD_HEADER_STRUCT.size + length + 1
     return LogEntry(
-        RECORD_ZXID_STRUCT.unpack_from(payload, ZXID_OFFSET)[0], offset, end_offset, _payload_changes_tree(payload), payload
+        RECORD_ZXID_STRUCT.unpack_from(payload, ZXID_OFFSET)[0], offset, end_offset, payload_changes_tree(payload), payload
     )
 
 
@@ -220,7 +220,7 @@ def _read_chunks(file: BinaryIO, size: int) -> Iterator[bytes]:
         yield chunk
 
 
-def _payload_changes_tree(payload: bytes) -> bool:
+def payload_changes_tree(payload: bytes) -> bool:
     """Whether a transaction changes the tree.
 
     These transactions change nothing: a refused request, the beginning of a session, and the end of a session without ephemeral

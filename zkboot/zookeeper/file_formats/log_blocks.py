@@ -26,6 +26,7 @@ from zkboot.zookeeper.file_formats.transactions import (
     DELETE_TYPES,
     INT,
     MULTI,
+    SET_ACL,
     SET_DATA,
 )
 
@@ -99,7 +100,20 @@ class LogBlock(NamedTuple):
                 record_numbers.add(number)
                 offset = self.record_offsets[number]
         for number in sorted(record_numbers):
-            yield from self.slice_by_zxid(self.after_zxid + number - 1, self.after_zxid + number).iter_records()
+            start, end = self.record_offsets[number - 1 : number + 1]
+            payload = self.data[start + PAYLOAD_OFFSET : end - 1]
+            yield LogEntry(self.after_zxid + number, start, end, data_files.payload_changes_tree(payload), payload)
+
+    def find_session_times(self, kind: int) -> Iterator[tuple[int, float]]:
+        """Yield the session and the time of each transaction of this type, such as CREATE_SESSION."""
+        data, needle = self.data, INT.pack(kind)
+        offset = self.record_offsets[0]
+        while (offset := data.find(needle, offset, self.record_offsets[-1])) >= 0:
+            number = bisect_right(self.record_offsets, offset)
+            session, record_kind = SESSION_AND_TYPE_STRUCT.unpack_from(data, self.record_offsets[number - 1])
+            if record_kind == kind:
+                yield session, self.timestamp_at(number - 1)
+            offset = self.record_offsets[number]
 
     def find_last_zxid_containing(self, needle: bytes) -> int:
         """Return the zxid of the last record that contains the `needle`, or 0 if no record does."""
@@ -107,10 +121,10 @@ class LogBlock(NamedTuple):
         return 0 if offset < 0 else self.after_zxid + bisect_right(self.record_offsets, offset)
 
     def iter_operations(self) -> Iterator[OperationTuple]:
-        """Yield the transactions' operations: CREATE, DELETE, SET_DATA, CREATE_SESSION and CLOSE_SESSION. Raises DamagedData.
+        """Yield the transactions' operations: CREATE, DELETE, SET_DATA, SET_ACL, CREATE_SESSION and CLOSE_SESSION.
 
         CLOSE_SESSION follows the deletions of the session's ephemeral znodes. Its size is -1 if the transaction does not name
-        these znodes.
+        these znodes. Raises DamagedData.
         """
         data = self.data
         session_and_type_at = SESSION_AND_TYPE_STRUCT.unpack_from
@@ -149,6 +163,8 @@ class LogBlock(NamedTuple):
                     yield session, DELETE, data[offset : offset + int_at(data, offset - 4)[0]], 0, 0, False
                 elif kind in CREATE_TYPES:
                     yield _decode_create_operation(data, offset, session, kind)
+                elif kind == SET_ACL:
+                    yield session, kind, data[offset : offset + int_at(data, offset - 4)[0]], 0, 0, False
                 elif kind == CREATE_SESSION:
                     yield session, kind, b"", 0, 0, False
                 elif kind == CLOSE_SESSION:

@@ -39,6 +39,7 @@ from zkboot.zookeeper.file_formats.transactions import (
     SET_DATA_TYPES,
     TTL_OWNER_FLAG,
     Acl,
+    TransactionHeader,
     ZnodeChange,
     decode_effect,
     decode_header,
@@ -139,6 +140,10 @@ def _placeholder_znode(owner: int) -> Znode:
     return Znode(b"", (), Stat(0, 0, 0, 0, 0, 0, 0, owner, 0))
 
 
+# A function that gets each change with the znode before it and after it. None stands for a znode that does not exist.
+ChangeObserver = Callable[[TransactionHeader, ZnodeChange, Znode | None, Znode | None], None]
+
+
 class Subtree:
     """The znode `path` and the znodes below it. Call `load_snapshot` first, then `apply_transaction` for each later transaction.
 
@@ -150,6 +155,7 @@ class Subtree:
         self.path = path
         self._branch_prefix = branch.rstrip("/") + "/"
         self.znodes: dict[str, Znode] = {}
+        self.snapshot_sessions: set[int] = set()  # the sessions that were open when the snapshot was written
         self._paths_by_owner = defaultdict[int, dict[str, None]](dict)  # by owner: its paths, in order
         self._depth = depth
         self._descendant_prefix = path.rstrip("/") + "/"
@@ -159,12 +165,18 @@ class Subtree:
     def load_snapshot(self, file: BinaryIO, name: str) -> None:
         """Read a snapshot's uncompressed content. Its checksums are not verified here. Raises DamagedData with the offset."""
         root = self.path.rstrip("/").encode()
-        for path, znode in read_snapshot_znodes(
-            file, name, lambda path: path.startswith(root) and self._is_tracked(path.decode() or "/")
-        ):
+
+        def is_wanted(path: bytes) -> bool:
+            return path.startswith(root) and self._is_tracked(path.decode() or "/")
+
+        scanner = SnapshotScanner(file, name, is_wanted)
+        self.snapshot_sessions = scanner.sessions
+        for path, znode in _decode_znodes(scanner, is_wanted):
             self._store_znode(path, znode)
 
-    def apply_transaction(self, record: data_files.LogEntry, log_path: str) -> list[ZnodeChange]:
+    def apply_transaction(
+        self, record: data_files.LogEntry, log_path: str, observe: ChangeObserver | None = None
+    ) -> list[ZnodeChange]:
         """Apply the next transaction. Returns its changes of the subtree's znodes. Raises DamagedData.
 
         A transaction that the snapshot already contains changes nothing in the end.
@@ -180,9 +192,12 @@ class Subtree:
             return []
         applied = []
         for change in changes:
-            if self._is_tracked(change.path or "/"):
+            if self._is_tracked(path := change.path or "/"):
+                old = self.znodes.get(path)
                 self._apply_change(change, header.zxid, header.time_ms)
                 applied.append(change)
+                if observe:
+                    observe(header, change, old, self.znodes.get(path))
             elif change.is_create and self._depth is SubtreeDepth.ALL:
                 # An ancestor of the branch counts its other children too.
                 self._update_parent_after_create(change.path, header.zxid, change.version)
@@ -340,7 +355,10 @@ def read_snapshot_znodes(file: BinaryIO, name: str, is_wanted: Callable[[bytes],
 
     The checksums are not verified here. Raises DamagedData with the offset.
     """
-    scanner = SnapshotScanner(file, name, is_wanted)
+    yield from _decode_znodes(SnapshotScanner(file, name, is_wanted), is_wanted)
+
+
+def _decode_znodes(scanner: SnapshotScanner, is_wanted: Callable[[bytes], bool]) -> Iterator[tuple[str, Znode]]:
     for path, size, data, data_end in scanner:
         if is_wanted(path):
             # The list is missing if the ACLs were set while the snapshot was written: the transaction that set them follows.

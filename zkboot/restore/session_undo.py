@@ -1,0 +1,157 @@
+"""`zkboot restore --path --session`: takes back the changes of some sessions, and keeps everybody else's work.
+
+The stream is replayed from the restore point to the present, and `session_changes` decides. Only the znodes that the sessions
+have changed are read from the ensemble, so no write to another znode can stop the command.
+"""
+
+import time
+from typing import NamedTuple
+
+from zkboot.backup.repository import BackupRepository
+from zkboot.errors import UnknownFact, UsageError
+from zkboot.operator.preconditions import CommandRefused
+from zkboot.restore import command_marks, live_subtree, past_znodes, subtree_counters, subtree_restore
+from zkboot.restore.session_changes import SessionChanges, find_deletable_paths
+from zkboot.restore.session_selection import SessionSelection
+from zkboot.restore.subtree_caveats import UPLOAD_WAIT_SECONDS, MissingEphemeral, find_missing_ephemerals
+from zkboot.restore.subtree_diff import ZnodesByPath
+from zkboot.restore.subtree_restore import PROTECTED_PATHS, LiveEnsemble, SubtreeComparison, format_history_command
+from zkboot.stream import search
+from zkboot.stream.point_in_time import RestoreChain, RestorePoint
+from zkboot.zookeeper.file_formats.transactions import decode_header
+
+UPLOAD_POLL_SECONDS = 0.5
+
+
+class UndoRequest(NamedTuple):
+    path: str
+    before: RestorePoint
+    selection: SessionSelection
+    delete_newer: bool = False
+    reuse_numbers: bool = False
+
+
+class _Replay(NamedTuple):
+    changes: SessionChanges
+    znodes: ZnodesByPath  # those of the changes' paths that exist at `last_zxid`
+    last_zxid: int
+
+
+def compare_with_found_znodes(
+    ensemble: LiveEnsemble, repository: BackupRepository, cluster_id: str, request: UndoRequest
+) -> SubtreeComparison:
+    """Compare the live znodes with those that the selected sessions have found. Nothing is changed.
+
+    Raises CommandRefused, UsageError, and UnknownFact if the bucket does not have the selected changes yet.
+    """
+    path = request.path
+    if not repository.stream_enabled:
+        raise CommandRefused(
+            "--session needs the stream, and backup.stream is off: nothing was done",
+            f"`{format_history_command(path)}` has what the backups can bring back",
+        )
+    with ensemble.open_session() as session:
+        top = subtree_restore.find_highest_missing_ancestor(session, path)
+        live_subtree.commit_empty_transactions(session, 1)  # an idle ensemble would upload its last sessions only a minute later
+        live_zxid = session.client.last_zxid
+    chain = _find_chain_after_upload(repository, cluster_id, request.before, live_zxid)
+    search.require_known_epoch(repository, request.before, chain)
+    if request.selection.until_zxid and request.selection.until_zxid <= chain.last_zxid:
+        raise UsageError("--until lies before the restore point: nothing was done", "give the zxid of the last wrong change")
+    if chain.gap_reason:
+        raise _make_gap_error(request, chain, chain.last_zxid, chain.gap_reason)
+    changes, streamed, streamed_zxid = _replay(repository, chain, top, request)
+    _require_selected_changes(request, chain, changes, streamed_zxid, live_zxid)
+    with ensemble.open_session() as session:
+        session.await_result(session.client.sync_async("/"))
+        live, unread_parents = live_subtree.read_live_znodes(session, top, changes.paths.__contains__)
+    changes.observe_live(streamed, live)
+    target = changes.choose_target(streamed, live)
+    znodes = subtree_counters.with_needed_counters(
+        repository, chain, target.znodes, subtree_counters.LaterUse({}, target.znodes.keys(), {}), top, path
+    )
+    newer = find_deletable_paths(target.created_paths, live, unread_parents) if request.delete_newer else set()
+    current = {name: znode for name, znode in live.items() if name in znodes or name in newer}
+    past = subtree_restore.make_past_subtree(chain, znodes, lambda top, zxid: streamed)
+    comparison = subtree_restore.compare_znodes(ensemble, path, past, current, request.delete_newer, request.reuse_numbers)
+    return comparison._replace(
+        plan=comparison.plan._replace(kept_paths=tuple(name for name in target.created_paths if name not in newer)),
+        missing_ephemerals=_find_unrestored_ephemerals(changes.ephemerals, live),
+        selection=request.selection,
+        conflicts=tuple(conflict for conflict in target.conflicts if conflict.before_zxid or request.delete_newer),
+        stream_warning=_describe_unknown_changes(streamed_zxid) if streamed_zxid < live_zxid else "",
+    )
+
+
+def _find_chain_after_upload(repository: BackupRepository, cluster_id: str, point: RestorePoint, live_zxid: int) -> RestoreChain:
+    """Return the chain to the restore point, after a short wait for the stream to have all that has happened since."""
+    deadline = time.monotonic() + UPLOAD_WAIT_SECONDS
+    while True:
+        chain = search.find_restore_chain(repository, point, cluster_id)
+        if _find_newest_zxid(chain) >= live_zxid or time.monotonic() >= deadline:
+            return chain
+        time.sleep(UPLOAD_POLL_SECONDS)
+
+
+def _find_newest_zxid(chain: RestoreChain) -> int:
+    return max((segment.last_zxid for segment in chain.stream.segments), default=0)
+
+
+def _replay(repository: BackupRepository, chain: RestoreChain, top: str, request: UndoRequest) -> _Replay:
+    """Follow the subtree from the restore point up to the end of the stream, or up to its first gap."""
+    tree = past_znodes.read_subtree_at(repository, chain, top, branch=request.path)
+    changes = SessionChanges(request.path, request.selection, PROTECTED_PATHS)
+    last_zxid = chain.last_zxid
+    for block in past_znodes.read_later_blocks(chain):
+        for record in block.find_records_containing((*tree.relevant_byte_patterns, *command_marks.MARK_BYTE_PATTERNS)):
+            if command_marks.find_marked_command(record) == "restore":
+                changes.restore_sessions.add(decode_header(record).session)
+            tree.apply_transaction(record, "the stream", changes.observe)
+        last_zxid = block.last_zxid
+    return _Replay(changes, {path: tree.znodes[path] for path in changes.paths if path in tree.znodes}, last_zxid)
+
+
+def _require_selected_changes(
+    request: UndoRequest, chain: RestoreChain, changes: SessionChanges, streamed_zxid: int, live_zxid: int
+) -> None:
+    """Refuse unless all selected changes were read, and each named session has made one."""
+    selection = request.selection
+    listing = f"`{format_history_command(request.path)} --below`"
+    if (selection.until_zxid or 0) > max(live_zxid, streamed_zxid):
+        raise UsageError(
+            f"--until {selection.until_zxid:#x} is later than the ensemble's last transaction, {live_zxid:#x}: nothing was done",
+            f"take the zxid from {listing}",
+        )
+    if streamed_zxid < (selection.until_zxid or live_zxid):
+        raise _make_gap_error(request, chain, streamed_zxid, f"the stream lacks the transactions after {streamed_zxid:#x}")
+    if idle := [one for one in selection.ranges if one not in changes.used_ranges]:
+        until = f" and up to {selection.until_zxid:#x}" if selection.until_zxid else ""
+        raise CommandRefused(
+            f"{selection._replace(ranges=tuple(idle)).describe()} changed nothing in the subtree"
+            f" after {chain.last_zxid:#x}{until}: nothing was done",
+            f"{listing} shows who has changed what",
+        )
+
+
+def _make_gap_error(request: UndoRequest, chain: RestoreChain, reached_zxid: int, reason: str) -> Exception:
+    problem = f"it is unknown what the sessions have changed, because {reason}: nothing was done"
+    listing = f"`{format_history_command(request.path)} --below` has the commands for the changes that are known"
+    if _find_newest_zxid(chain) <= reached_zxid or search.may_gap_still_be_filled(chain._replace(last_zxid=reached_zxid)):
+        return UnknownFact(problem, f"run the command again in a minute. If that does not help, {listing}")
+    return CommandRefused(problem, listing)
+
+
+def _find_unrestored_ephemerals(found: ZnodesByPath, live: ZnodesByPath) -> tuple[MissingEphemeral, ...]:
+    intact = {
+        path: live[path]
+        for path, znode in found.items()
+        if path in live and (live[path].data, set(live[path].acl)) == (znode.data, set(znode.acl))
+    }
+    return tuple(find_missing_ephemerals(found, intact))
+
+
+def _describe_unknown_changes(streamed_zxid: int) -> str:
+    return (
+        f"The stream cannot be followed beyond {streamed_zxid:#x}. If a client has created and deleted one of these znodes since,"
+        " that znode comes back too"
+    )

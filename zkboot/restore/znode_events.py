@@ -1,0 +1,86 @@
+"""The changes of znodes, as `zkboot history` lists them."""
+
+import re
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+from zkboot.zookeeper.file_formats.data_files import CLOSE_SESSION
+from zkboot.zookeeper.file_formats.transactions import (
+    CREATE,
+    CREATE2,
+    DELETE_CONTAINER,
+    MULTI,
+    SET_DATA_TYPES,
+    TransactionHeader,
+    ZnodeChange,
+)
+from zkboot.zookeeper.file_formats.znode_tree import Znode
+
+# A seed and `restore --path` raise a parent's sequence counter by creating and deleting a child with such a name.
+COUNTING_CHILD_PATTERN = re.compile("/zkboot-[0-9a-f]+$")
+
+
+class ZnodeEvent(NamedTuple):
+    """One change of a znode."""
+
+    zxid: int
+    timestamp: float  # seconds since 1970, by the leader's clock
+    action: str  # created, changed, ACLs changed, deleted
+    path: str
+    session: int | None  # None if the event is known only from the znode's stat
+    size: int | None  # bytes of its data after the change; None if that is unknown
+    cause: str | None = None  # why a znode was deleted without a request: expired, session ended, recovery
+    command: str | None = None  # restore or delete, if the session is that of this command of zkboot
+
+    @property
+    def is_request(self) -> bool:
+        """Whether a known client has asked for the change."""
+        return bool(self.session) and not self.cause
+
+    @property
+    def is_undoable_request(self) -> bool:
+        """Whether a known client has replaced or deleted a version of the znode."""
+        return self.action != "created" and self.is_request
+
+
+def make_events(
+    header: TransactionHeader, changes: Sequence[ZnodeChange], command: str | None
+) -> Iterator[tuple[ZnodeEvent, bool]]:
+    """Yield the events of a transaction, each with whether it creates an ephemeral znode."""
+    cause = _name_cause(header)
+    for change in _without_counting_children(changes) if header.kind == MULTI else changes:
+        size = len(change.data) if change.is_create or change.kind in SET_DATA_TYPES else None
+        action, path = name_action(change), change.path or "/"
+        event = ZnodeEvent(header.zxid, header.time_ms / 1000, action, path, header.session, size, cause, command)
+        yield event, change.kind in (CREATE, CREATE2) and bool(change.owner)
+
+
+def infer_events_from_stat(path: str, znode: Znode) -> list[ZnodeEvent]:
+    stat = znode.stat
+    size = len(znode.data)
+    created = ZnodeEvent(stat.czxid, stat.ctime / 1000, "created", path, None, size if stat.mzxid == stat.czxid else None)
+    if stat.mzxid == stat.czxid:
+        return [created]
+    return [created, ZnodeEvent(stat.mzxid, stat.mtime / 1000, "changed", path, None, size)]
+
+
+def name_action(change: ZnodeChange) -> str:
+    if change.is_create:
+        return "created"
+    if change.is_delete:
+        return "deleted"
+    return "changed" if change.kind in SET_DATA_TYPES else "ACLs changed"
+
+
+def _name_cause(header: TransactionHeader) -> str | None:
+    if header.kind == DELETE_CONTAINER:
+        return "expired"
+    if header.kind == CLOSE_SESSION:
+        return "session ended"
+    return "recovery" if header.kind == MULTI and not header.session else None
+
+
+def _without_counting_children(changes: Sequence[ZnodeChange]) -> Sequence[ZnodeChange]:
+    transient = {change.path for change in changes if change.is_create} & {change.path for change in changes if change.is_delete}
+    counting = set(filter(COUNTING_CHILD_PATTERN.search, transient))
+    return [change for change in changes if change.path not in counting]
