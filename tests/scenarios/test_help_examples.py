@@ -72,6 +72,13 @@ STORIES: dict[str, list[Example | Event]] = {
         Example("zkboot show /configs/app --cluster orders", "mistake"),
         Example("zkboot show /configs/app --at 2026-11-22T10:47:00Z --cluster orders", "good"),
         Example("zkboot show /configs/app --before 0x100000a31 --raw --cluster orders", r"good\Z"),
+        Example(
+            "zkboot restore --path /configs --before 0x100000a31 --session 0x100002b3c4d0007 --cluster orders",
+            "/configs is back",
+            asks=True,
+        ),
+        expect_znode("/configs/app", b"good"),
+        events.make_a_mistake,
         Example("zkboot restore --path /configs/app --before '10m ago' --dry-run --cluster orders", "1 to change"),
         expect_znode("/configs/app", b"mistake"),
         Example("zkboot restore --path /configs/app --before '10m ago' --cluster orders", "/configs/app is back", asks=True),

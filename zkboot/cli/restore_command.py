@@ -69,7 +69,7 @@ def _parse_selection(options: Namespace) -> "SessionSelection | None":
 
 @command(
     HelpGroup.BACKUPS,
-    "zkboot restore --path /configs --before 0x100000a31 --session 0x100002b3c4d0007 --until 0x100000a33 --cluster orders\n"
+    "zkboot restore --path /configs --before 0x100000a31 --session 0x100002b3c4d0007 --cluster orders\n"
     "zkboot restore --path /configs/app --before '10m ago' --dry-run --cluster orders\n"
     "zkboot restore --path /configs/app --before '10m ago' --cluster orders\n"
     "zkboot restore --before 2026-11-22T10:47:00Z --replace-live --cluster orders\n"

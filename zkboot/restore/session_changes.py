@@ -164,7 +164,7 @@ class SessionChanges:
                 continue
             former = self._deleted_parents.get(path)
             if (now := live.get(path)) and former:
-                znodes[path] = _with_highest_counter(now._replace(acl=former.acl) if _is_blocked(now, former) else now, former)
+                znodes[path] = _with_data_of(former, now) if _is_blocked(now, former) else _with_highest_counter(now, former)
             elif now is None and (missing := only_as_parents.get(path) or former or streamed.get(path)):
                 znodes[path] = missing
                 conflicts.pop(path, None)

@@ -44,7 +44,7 @@ def test_a_deleted_znode_comes_back_while_a_client_writes(zk: Group) -> None:
 
 
 @pytest.mark.slow
-def test_the_last_line_of_history_undoes_a_shell_loop_of_zookeepers_own_client(zk: Group) -> None:
+def test_a_row_of_history_undoes_a_shell_loop_of_zookeepers_own_client(zk: Group) -> None:
     typing, address = zk.followers()[0], zk.leader().address
     zk_cli = ["java", *SMALL_JVM_FLAGS, "-cp", f"{zookeeper_home()}/lib/*", "org.apache.zookeeper.ZooKeeperMain"]
     with ensemble.client(address, LONG_TIMEOUT_SECONDS) as application:
@@ -61,11 +61,13 @@ def test_the_last_line_of_history_undoes_a_shell_loop_of_zookeepers_own_client(z
             return typing.zkboot("history", "/topics", "--below").stdout
 
         zk.wait_until(lambda: len(re.findall("deleted +/topics/[abc] ", read_history())) == 3, "the stream has the deletions")
-        claim, _, command = read_history().splitlines()[-1].partition(": zkboot ")
-        assert claim == "To bring back only these 6 znodes"
+        application.create("/topics/new/partition", b"good work", makepath=True)
+        (command,) = re.findall(
+            r"and 2 more, probably a shell loop, deleted 6 znodes in /topics.*\n.*: zkboot (.*)", read_history()
+        )
         assert "/topics is back" in typing.zkboot(*shlex.split(command), *CONFIRM).stdout
         restored = {name: application.get(f"/topics/{name}/partition")[0] for name in application.get_children("/topics")}
-    assert restored == {"a": b"good work", "b": b"b", "c": b"c"}
+    assert restored == {"a": b"good work", "b": b"b", "c": b"c", "new": b"good work"}
 
 
 def test_a_parent_that_is_a_container_now_is_not_called_back(zk: Group) -> None:
@@ -89,9 +91,9 @@ def test_a_parent_that_is_a_container_now_is_not_called_back(zk: Group) -> None:
 def test_the_printed_commands_take_a_restore_back(zk: Group) -> None:
     typing = zk.followers()[0]
 
-    def type_last_command(output: str) -> str:
-        done = typing.zkboot(*shlex.split(re.findall(r"zkboot ((?:restore|delete) [^`\n]*)", output)[-1]), *CONFIRM)
-        assert done.returncode == 0 and "WARNING" not in done.stdout, done.stdout
+    def type_last_command(output: str, warning: str = "") -> str:
+        done = typing.zkboot(*shlex.split(re.findall(r"zkboot (restore --path [^`\n]*)", output)[-1]), *CONFIRM)
+        assert done.returncode == 0 and (warning in done.stdout if warning else "WARNING" not in done.stdout), done.stdout
         return done.stdout
 
     def wait_for_history(path: str, words: str) -> str:
@@ -112,16 +114,21 @@ def test_the_printed_commands_take_a_restore_back(zk: Group) -> None:
         session.set_acls("/tables/locked", READ_ACL_UNSAFE)
         session.create("/tables/added", b"new")
         new_tables = read_tables()
+        wait_for_history("/tables/added", "created")
 
         # An empty variable has made `/tables/$NAME` mean all tables.
         restored = type_last_command(f"zkboot restore --path /tables/ --before {before:#x}")
         assert read_tables() == old_tables | {"/tables/added": new_tables["/tables/added"]}
-        wait_for_history("/tables/changed", f"{session.get('/tables/changed')[1].mzxid:#x}")
+        session.create("/tables/later", b"good work")
+        new_tables["/tables/later"] = read_tables()["/tables/later"]
         type_last_command(restored)
         assert read_tables() == new_tables
 
-        deleted_at = session.get("/tables")[1].pzxid
-        restored = type_last_command(wait_for_history("/tables/dropped", f"--path /tables/dropped --before {deleted_at:#x}"))
+        told = wait_for_history("/tables/dropped", "by zkboot restore, deleted /tables/dropped")
+        assert told.splitlines()[-1].startswith("Choose the row")
+        (command,) = re.findall("To take that back: .*", told)
+        restored = type_last_command(command)
         assert session.get("/tables/dropped")[0] == b"old"
         type_last_command(restored)
         assert read_tables() == new_tables
+        type_last_command(f"zkboot restore --path /tables --before {before:#x}", "takes back the writes of more than one session")

@@ -1,5 +1,6 @@
-"""`zkboot history` names the point before a whole recursive delete, and says who deleted a znode."""
+"""`zkboot history` finds the whole of a recursive delete, says who deleted a znode, and offers only commands that work."""
 
+import re
 from collections.abc import Callable
 from pathlib import Path
 
@@ -47,34 +48,64 @@ def by(session: int, *logged: Transaction) -> list[Transaction]:
 EXPIRY = delete("/shop")._replace(kind=DELETE_CONTAINER, session=0)
 LOCK = by(3, create("/shop/lock", ephemeral=True), delete("/shop/lock"))
 QUEUE = [*by(3, create("/shop/job")), *by(4, delete("/shop/job"))] * 5
+STEPS = [FIRST, *REST]
+# Each story has the sessions of its rows. The queue's worker has the session 4.
 RECURSIVE_DELETES = {
-    "one session": [FIRST, *REST],
-    "a second attempt": [FIRST, *REST[:2], *by(3, create("/shop/new")), *MINUTE * 5, *by(8, delete("/shop/new"), REST[2])],
-    "a shell loop": [FIRST, *by(8, REST[0]), *by(9, REST[1]), *by(10, REST[2])],
-    "two workers": [FIRST, *by(8, REST[0]), REST[1], *by(8, REST[2])],
-    "a pause": [FIRST, *MINUTE, *REST],
-    "beside a lock": [*LOCK, FIRST, *LOCK, *by(8, *REST)],
-    "beside a queue": [*QUEUE, FIRST, *QUEUE, *by(8, *REST)],
-    "after a session's end": [LOCK[0], jute.close_session(3, "/shop/lock"), FIRST, *REST],
-    "a child returns": [FIRST, *by(3, create("/shop/a")), *by(8, FIRST, *REST)],
-    "the parent returns": [FIRST, *REST, *by(3, jute.create_container("/shop", 2))],
-    "the server ends it": [FIRST, *REST[:2], *MINUTE, EXPIRY],
+    "one session": (STEPS, ["0x7"]),
+    "a second attempt": (
+        [FIRST, *REST[:2], *by(3, create("/shop/new")), *MINUTE * 5, *by(8, delete("/shop/new"), REST[2])],
+        ["0x7", "0x8"],
+    ),
+    "a shell loop": (
+        [one for session, step in enumerate(STEPS, 7) for one in (jute.open_session(session), *by(session, step))],
+        ["0x7-0xa:delete"],
+    ),
+    "two workers": ([FIRST, *by(8, REST[0]), REST[1], *by(8, REST[2])], ["0x7", "0x8"]),
+    "a pause": ([FIRST, *MINUTE[:30], *REST], ["0x7"]),
+    "beside a lock": ([*LOCK, FIRST, *LOCK, *REST], ["0x7"]),
+    "beside a queue": ([FIRST, *QUEUE[:2], *REST], ["0x7", "0x4"]),
+    "after a session's end": ([LOCK[0], jute.close_session(3, "/shop/lock"), *STEPS], ["0x7"]),
+    "a child returns": ([FIRST, *by(3, create("/shop/a")), *by(8, *STEPS)], ["0x7", "0x8"]),
+    "the parent returns": ([*STEPS, *by(3, jute.create_container("/shop", 2))], ["0x7"]),
+    "the parent returns and expires": ([*STEPS, *by(3, jute.create_container("/shop", 2)), EXPIRY], ["0x7"]),
+    "the server ends it": ([FIRST, *REST[:2], *MINUTE, EXPIRY], ["0x7"]),
 }
 
 
 @pytest.mark.parametrize("below", [False, True])
 @pytest.mark.parametrize("story", RECURSIVE_DELETES)
-def test_the_last_line_names_the_first_deletion(history: History, story: str, below: bool) -> None:
-    logged = RECURSIVE_DELETES[story]
-    point = f"/shop --before {BACKED_UP + 1 + logged.index(FIRST):#x}"
-    show, restore = history(*logged, below=below).splitlines()[-2:]
-    assert show.endswith(f"zkboot show {point}") and restore.endswith(f"zkboot restore --path {point}")
+def test_the_first_row_begins_with_the_first_deletion(history: History, story: str, below: bool) -> None:
+    logged, sessions = RECURSIVE_DELETES[story]
+    text = history(*logged, below=below)
+    commands = re.findall(r"--before (\w+) --session (\S+)", text)
+    assert [session for _, session in commands] == sessions and int(commands[0][0], 16) == BACKED_UP + 1 + logged.index(FIRST)
+    assert ("zkboot restore" in text.splitlines()[-1]) is (len(sessions) == 1) and "--below" not in text
+
+
+def test_without_below_only_the_deletions_of_descendants_are_rows(history: History) -> None:
+    assert history(*by(3, jute.set_data("/shop/b", b"new")), *STEPS).count("--session") == 1
+
+
+def test_a_znode_that_has_expired_gets_the_restore_of_its_subtree(history: History) -> None:
+    assert "zkboot restore --path /shop --before 0x100000006\n" in history(jute.set_data("/shop", b"new"), EXPIRY)
+
+
+def test_other_programs_still_find_the_recursive_delete(tmp_path: Path) -> None:
+    bucket = MemoryBucket()
+    write_snapshot(tmp_path / "version-2", BACKED_UP - 4)
+    jute.write_log(tmp_path / "version-2", BACKED_UP - 3, *map(create, ("/shop", "/shop/a", "/shop/b", "/shop/c")))
+    back_up_data_dir(bucket, tmp_path)
+    key = segments.build_segment_key(STREAMS_PREFIX, IDENTITY, BACKED_UP, BACKED_UP + 4, 1)
+    bucket.put(key, segments.encode_segment(jute.pack_log_entries(BACKED_UP + 1, STEPS)))
+    found = history_reader.read_znode_history(make_repository(bucket), IDENTITY.cluster_id, "/shop", False)
+    assert found.recursive_delete == (BACKED_UP + 1, 3) and found.last_deletion[0] == found.events[-1]
+    assert found.former_versions == [("/shop", BACKED_UP + 1)] and found.events[-1].is_undoable_request
 
 
 @pytest.mark.parametrize(
     ("change", "hints", "ending"),
     [
-        (jute.set_data("/shop", b"new"), HintRewriter("orders"), "restore --path /shop --before 0x100000005 --cluster orders"),
+        (jute.set_data("/shop", b"new"), HintRewriter("orders"), "--session 0x7 --until 0x100000005 --cluster orders"),
         (jute.close_session(3, "/shop"), HintRewriter(), "show /shop --before 0x100000005"),
         (jute.set_data("/shop", b"new"), HintRewriter(location_flags=(("--of", "other"),)), "0x100000005 --of other"),
         (jute.set_data("/shop", b"new"), HintRewriter("orders", copies=True), "--cluster orders --copies"),
@@ -94,7 +125,7 @@ def test_an_ephemeral_znode_is_only_shown(history: History, change: Transaction)
 
 def test_a_znode_in_the_place_of_an_ephemeral_one_is_restored(history: History) -> None:
     text = history(*LOCK, create("/shop/lock"), delete("/shop/lock"), below=True)
-    assert text.endswith("zkboot restore --path /shop/lock --before 0x100000008")
+    assert text.endswith("zkboot restore --path /shop/lock --before 0x100000008 --session 0x7 --until 0x100000008")
 
 
 @pytest.mark.parametrize("change", [jute.set_data("/shop/new", b"new"), delete("/shop/new")], ids=["changed", "deleted"])
@@ -104,40 +135,7 @@ def test_nothing_is_offered_from_before_the_transaction_that_created_the_znode(h
 
 def test_the_version_before_the_first_write_of_a_new_leader_is_offered(history: History) -> None:
     text = history(jute.set_data("/shop", b"new"), first=0x200000001)
-    assert text.endswith("zkboot restore --path /shop --before 0x200000001")
-
-
-def test_a_recursive_delete_is_offered_above_a_later_lock(history: History) -> None:
-    restore, last = history(*RECURSIVE_DELETES["the parent returns"], *LOCK, below=True).splitlines()[-2:]
-    assert restore.endswith("zkboot restore --path /shop --before 0x100000005") and "zkboot show /shop/lock" in last
-
-
-def test_a_recursive_delete_does_not_begin_with_the_deletion_of_an_application_that_goes_on(history: History) -> None:
-    text = history(*by(3, FIRST), *REST, jute.close_session(7))
-    assert text.endswith("--path /shop --before 0x100000006") and "follows 1 other recent deletion" in text
-
-
-def test_a_recursive_delete_begins_with_an_attempt_whose_session_expires_later(history: History) -> None:
-    text = history(*by(3, FIRST), *REST, jute.close_session(7), *MINUTE[:30], jute.close_session(3))
-    assert text.endswith("--path /shop --before 0x100000005")
-
-
-def test_a_clear_case_has_no_doubts(history: History) -> None:
-    text = history(*RECURSIVE_DELETES["a shell loop"])
-    assert "before 4 sessions deleted it and 3 znodes below it" in text and "--below" not in text
-
-
-@pytest.mark.parametrize(
-    ("logged", "doubt"),
-    [
-        ([FIRST, *MINUTE * 11, *REST], "follows 1 other recent deletion "),
-        ([FIRST, *REST, *by(3, jute.create_container("/shop", 2)), EXPIRY], "follows 3 other recent deletions"),
-        ([FIRST, *by(3, jute.set_data("/shop/b", b"new")), *REST], "leaves out 1 later write"),
-    ],
-)
-def test_a_doubt_about_the_point_is_named(history: History, logged: list[Transaction], doubt: str) -> None:
-    text = history(*logged)
-    assert doubt in text and "zkboot history /shop --below" in text
+    assert text.endswith("zkboot restore --path /shop --before 0x200000001 --session 0x7 --until 0x200000001")
 
 
 @pytest.mark.parametrize(

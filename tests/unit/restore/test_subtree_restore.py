@@ -264,3 +264,23 @@ def test_a_warning_about_the_restore_point_is_in_the_plan_and_in_the_last_line()
     comparison = comparison._replace(past=comparison.past._replace(warning="the clients were elsewhere"))
     for describe in subtree_restore.format_comparison, subtree_restore.format_comparison_json, subtree_restore.describe_result:
         assert "the clients were elsewhere" in describe(comparison)
+
+
+@pytest.mark.parametrize(
+    ("writers", "warning"),
+    [
+        ({"/a": (7,), "/a/b": (7,), "/a/unchanged": (8,)}, ""),
+        ({"/a": (), "/a/b": (7,)}, ""),
+        ({"/a": (7,), "/a/b": (8,)}, "This takes back"),
+        ({"/a": (7, 8), "/a/b": (7,)}, "This takes back"),
+        ({"/a/b": (7,)}, "This may take back"),
+    ],
+)
+def test_the_list_warns_if_it_takes_back_the_writes_of_several_sessions(
+    writers: dict[str, tuple[int, ...]], warning: str
+) -> None:
+    living = LiveEnsemble(lambda: nullcontext(session_of(Client("/a", "/a/unchanged"), float("inf"))), 1 << 20)
+    then = {"/a": EMPTY._replace(data=b"former"), "/a/b": EMPTY, "/a/unchanged": EMPTY}
+    past = PastSubtree(then, 7, 0.0, "", "", later_writers=writers)
+    listed = subtree_restore.format_comparison(subtree_restore.compare_with_past(living, lambda top: past, "/a", False))
+    assert (f"WARNING: {warning}" in listed and "docs/after-lost-writes.md" in listed) if warning else "WARNING" not in listed

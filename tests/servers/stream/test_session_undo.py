@@ -1,0 +1,383 @@
+"""`restore --path --session` takes back one writer's changes on a real server, and keeps everybody else's work."""
+
+import itertools
+import json
+import re
+import shlex
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from typing import Any
+
+import pytest
+from kazoo.client import KazooClient
+from kazoo.exceptions import NoAuthError
+from kazoo.security import OPEN_ACL_UNSAFE, make_acl
+
+from tests.lab import ensemble
+from tests.lab.servers import IDENTITY, PASSWORD, Machine, open_machines, wait_for
+from tests.lab.settings import SMALL_JVM_FLAGS
+from tests.lab.stream import STREAMS_PREFIX, MemoryBucket, back_up_data_dir, make_repository, read_log_entries, upload_segments
+from zkboot.backup import progress
+from zkboot.backup.store import ObjectListing
+from zkboot.cli.history_output import format_history
+from zkboot.cli.parser import parse_command_line
+from zkboot.errors import EndedBySignal, UnknownFact, UsageError
+from zkboot.operator.preconditions import CommandRefused
+from zkboot.restore import live_subtree, session_undo, subtree_restore, undo_commands
+from zkboot.restore.history_reader import read_znode_history
+from zkboot.restore.restore_point_parser import parse_restore_point
+from zkboot.restore.session_selection import parse_selection
+from zkboot.restore.subtree_diff import THROWAWAY_CHILD, ZnodeChange
+from zkboot.restore.subtree_restore import LiveEnsemble, SubtreeComparison, describe_result, format_comparison
+from zkboot.zookeeper.file_formats.transactions import CONTAINER_OWNER
+from zkboot.zookeeper.protocol import client_session
+
+OTHER_ACL = [*OPEN_ACL_UNSAFE, make_acl("ip", "10.0.0.1", read=True)]
+THIRD_ACL = [*OPEN_ACL_UNSAFE, make_acl("ip", "10.0.0.2", read=True)]
+JVM_FLAGS = (*SMALL_JVM_FLAGS, "-Dznode.container.checkIntervalMs=200")
+SMALL = 400  # bytes: a few znodes in each transaction
+
+
+class StreamingBucket(MemoryBucket):
+    """A bucket that has the server's whole log whenever it is listed."""
+
+    def __init__(self, machine: Machine) -> None:
+        super().__init__()
+        self._machine = machine
+        self.is_streaming = True
+        self.streamed_zxid = back_up_data_dir(self, machine.data).last
+
+    def upload_log(self, is_lost: bool = False) -> None:
+        if entries := read_log_entries(self._machine.data, self.streamed_zxid):
+            upload_segments(MemoryBucket() if is_lost else self, entries, self.streamed_zxid)
+            self.streamed_zxid = entries[-1].zxid
+
+    def list(self, prefix: str, after: str = "") -> ObjectListing:
+        if self.is_streaming and prefix.startswith(STREAMS_PREFIX):
+            self.upload_log()
+        listing = super().list(prefix, after)
+        return listing._replace(listed_at=listing.listed_at + 3600)  # so no other member may still fill a gap
+
+
+class Scene:
+    """An application, a person, and the operator's commands. `top` is a znode of this test alone."""
+
+    def __init__(self, machine: Machine, top: str, app: KazooClient, person: KazooClient) -> None:
+        self.top, self.app, self.person = top, app, person
+        self.bucket = StreamingBucket(machine)
+        self.repository = make_repository(self.bucket)
+        self.ensemble = LiveEnsemble(lambda: client_session.open_session(machine.address, 2181, 15, PASSWORD), SMALL)
+        self.printed_undo = ""
+        app.create(top, b"top")
+
+    def create(self, *names: str) -> None:
+        for name in names:
+            self.app.create(f"{self.top}/{name}", b"old")
+
+    def create_container(self, name: str, data: bytes = b"") -> None:
+        znode = THROWAWAY_CHILD._replace(data=data, stat=THROWAWAY_CHILD.stat._replace(ephemeral_owner=CONTAINER_OWNER))
+        with self.ensemble.open_session() as session:
+            live_subtree.commit_transaction(session, [ZnodeChange(f"{self.top}/{name}", znode, None)])
+
+    def read(self) -> dict[str, Any]:
+        """Return the data of each znode below the top, by its name."""
+        with self.ensemble.open_session() as session:
+            znodes = live_subtree.read_live_subtree(session, self.top)
+        return {path.removeprefix(f"{self.top}/"): znode.data for path, znode in znodes.items() if path != self.top}
+
+    def list_commands(self, client: KazooClient | None = None) -> list[str]:
+        """Return the commands that `history` prints for the rows of a client, or else of the person."""
+        text = format_history(read_znode_history(self.repository, IDENTITY.cluster_id, self.top, True), below=True)
+        return re.findall(rf"zkboot restore .*--session {(client or self.person).client_id[0]:#x} .*", text)
+
+    def compare(self, command: str = "") -> SubtreeComparison:
+        options = parse_command_line(shlex.split(command or self.list_commands()[-1])[1:])
+        selection = parse_selection(options.session, options.until)
+        request = session_undo.UndoRequest(options.path, parse_restore_point(options.before), selection, options.delete_newer)
+        return session_undo.compare_with_found_znodes(self.ensemble, self.repository, IDENTITY.cluster_id, request)
+
+    def run(self, command: str = "", meanwhile: Callable[[], object] = lambda: None) -> SubtreeComparison:
+        comparison = self.compare(command)
+
+        def begin(session: client_session.Session) -> None:
+            self.printed_undo = undo_commands.begin_restore(session, comparison.path, comparison.plan, True).split("`")[1]
+            meanwhile()
+
+        subtree_restore.apply_subtree_plan(self.ensemble, comparison.plan, print, begin)
+        return comparison
+
+
+@pytest.fixture(scope="module")
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
+    with open_machines(tmp_path_factory.mktemp("undo"), 1, jvm_flags=JVM_FLAGS) as (machine,):
+        machine.create()
+        with ensemble.client(machine.address, 30) as client:
+            client.ensure_path("/zkboot")
+        yield machine
+
+
+NUMBERS = itertools.count()
+
+
+@pytest.fixture
+def scene(server: Machine) -> Iterator[Scene]:
+    with ensemble.client(server.address, 30) as app, ensemble.client(server.address, 30) as person:
+        yield Scene(server, f"/scene{next(NUMBERS)}", app, person)
+
+
+def test_only_the_mistake_goes_back_while_an_application_writes_beside_it(scene: Scene) -> None:
+    top, app, person = scene.top, scene.app, scene.person
+    scene.create("deleted", "deleted/child", "overwritten", "locked", "between", "checkpoint", "done")
+    person.delete(f"{top}/deleted", recursive=True)
+    app.set(f"{top}/between", b"good")
+    app.delete(f"{top}/done")
+    person.set(f"{top}/overwritten", b"wrong")
+    person.set(f"{top}/between", b"wrong")
+    person.set_acls(f"{top}/locked", OTHER_ACL)
+    person.create(f"{top}/added", b"wrong")
+    app.set(f"{top}/locked", b"good")
+
+    comparison = scene.run(meanwhile=lambda: (app.set(f"{top}/checkpoint", b"good"), app.create(f"{top}/new", b"good")))
+    old = dict.fromkeys(["deleted", "deleted/child", "overwritten"], b"old")
+    assert scene.read() == old | dict.fromkeys(["locked", "between", "checkpoint", "new"], b"good") | {"added": b"wrong"}
+    assert app.get_acls(f"{top}/locked")[0] == OPEN_ACL_UNSAFE and app.exists(f"{top}/checkpoint").version == 1
+    assert f"{top} is back" in describe_result(comparison) and comparison.plan.kept_paths == (f"{top}/added",)
+    again = scene.compare()
+    assert again.plan.is_empty and not again.conflicts
+
+
+def test_a_command_does_the_same_after_its_session_has_written_on(scene: Scene) -> None:
+    scene.create("a", "b")
+    scene.person.set(f"{scene.top}/a", b"wrong")
+    scene.person.set(scene.top, b"wrong")
+    (command,) = scene.list_commands()
+    scene.person.set(f"{scene.top}/b", b"good")
+    scene.run(command)
+    assert scene.read() == {"a": b"old", "b": b"good"}
+
+
+def test_what_others_have_written_since_stays_and_is_named_with_the_way_to_overwrite_it(scene: Scene) -> None:
+    top, app, person = scene.top, scene.app, scene.person
+    names = ["changed", "same-bytes", "deleted", "created", "came-and-went", "ephemeral", "acls", "parent"]
+    scene.create(*names, "parent/child")
+    for name in ("changed", "same-bytes", "deleted", "parent"):
+        person.set(f"{top}/{name}", b"wrong")
+    for name in ("created", "came-and-went", "ephemeral"):
+        person.delete(f"{top}/{name}")
+    person.set_acls(f"{top}/acls", OTHER_ACL)
+    app.set(f"{top}/changed", b"good")
+    app.set(f"{top}/parent", b"good")
+    app.set(f"{top}/same-bytes", b"wrong")
+    app.delete(f"{top}/deleted")
+    app.create(f"{top}/created", b"good", acl=OTHER_ACL)
+    app.delete(app.create(f"{top}/came-and-went"))
+    app.create(f"{top}/ephemeral", ephemeral=True)
+    app.set_acls(f"{top}/acls", THIRD_ACL)
+
+    comparison = scene.compare()
+    advice = json.loads(subtree_restore.format_comparison_json(comparison))["conflicts"]
+    assert comparison.plan.is_empty and sorted(advice) == sorted(f"{top}/{name}" for name in names)
+    assert all(f"do not touch {path} (" in format_comparison(comparison) for path in advice)
+    assert "is back" not in describe_result(comparison)
+    assert f"`zkboot restore --path {top}/changed --before 0x" in advice[f"{top}/changed"]
+    assert "zkboot restore" not in advice[f"{top}/parent"], "that would move its children back too"
+
+
+def test_data_and_acls_count_apart(scene: Scene) -> None:
+    top, app, person = scene.top, scene.app, scene.person
+    scene.create("a", "b")
+    first = person.set(f"{top}/a", b"wrong").mzxid
+    person.set_acls(f"{top}/a", OTHER_ACL)
+    person.set_acls(f"{top}/b", OTHER_ACL)
+    person.set(f"{top}/b", b"wrong")
+    app.set(f"{top}/a", b"good")
+    app.set_acls(f"{top}/b", THIRD_ACL)
+    scene.run(f"zkboot restore --path {top} --before {first:#x} --session {person.client_id[0]:#x}")
+    assert scene.read() == {"a": b"good", "b": b"old"}
+    assert [app.get_acls(f"{top}/{name}")[0] for name in "ab"] == [OPEN_ACL_UNSAFE, THIRD_ACL]
+
+
+def test_an_empty_parent_is_no_later_change_and_counts_on(scene: Scene) -> None:
+    top, app = scene.top, scene.app
+    app.create(f"{top}/queue", b"old", acl=OTHER_ACL)
+    jobs = [app.create(f"{top}/queue/job-", b"old", sequence=True) for _ in range(5)]
+    app.delete(jobs.pop())
+    before = scene.read()
+    scene.person.delete(f"{top}/queue", recursive=True)
+    app.create(f"{top}/queue/status", b"good", makepath=True)
+    assert "is back" in describe_result(scene.run())
+    assert scene.read() == before | {"queue/status": b"good"} and app.get_acls(f"{top}/queue")[0] == OTHER_ACL
+    assert app.create(f"{top}/queue/job-", sequence=True) >= f"{top}/queue/job-0000000005"
+
+
+def test_a_container_that_the_mistake_has_emptied_comes_back(scene: Scene) -> None:
+    scene.create_container("box", b"old")
+    scene.create("box/a", "box/b")
+    before = scene.read()
+    for name in "ab":
+        scene.person.delete(f"{scene.top}/box/{name}")
+    wait_for("the server deletes the container", lambda: not scene.app.exists(f"{scene.top}/box"))
+    comparison = scene.run()
+    assert scene.read() == before and comparison.plan.creations[0].past.kind == "container"
+    scene.app.delete(f"{scene.top}/box/a")
+    scene.app.delete(f"{scene.top}/box/b")
+    wait_for("the server deletes the container again", lambda: not scene.app.exists(f"{scene.top}/box"))
+    assert scene.compare().plan.is_empty, "a second run does not bring back what the application has finished"
+
+
+@pytest.mark.parametrize("order", [(0, 1), (1, 0)])
+def test_two_attempts_are_undone_in_any_order(scene: Scene, order: tuple[int, int]) -> None:
+    scene.create("x", "x/a", "x/a/deep", "x/b")
+    before = scene.read()
+    scene.person.delete(f"{scene.top}/x/a/deep")
+    scene.app.delete(f"{scene.top}/x", recursive=True)
+    commands = scene.list_commands() + scene.list_commands(scene.app)
+    assert all("is back" in describe_result(scene.run(commands[index])) for index in order) and scene.read() == before
+
+
+def test_two_wrong_writes_are_undone_one_after_the_other(scene: Scene) -> None:
+    scene.create("a")
+    for data in (b"wrong", b"worse"):
+        scene.person.set(f"{scene.top}/a", data)
+    older, newer = scene.list_commands()
+    assert scene.compare(older).conflicts
+    scene.run(newer)
+    assert scene.read() == {"a": b"wrong"}
+    scene.run(older)
+    assert scene.read() == {"a": b"old"}
+
+
+def test_created_znodes_go_only_on_request_and_never_with_the_work_of_others(scene: Scene) -> None:
+    top, app, person = scene.top, scene.app, scene.person
+    person.set(top, b"wrong")
+    for name in ("own", "own/child", "shared", "shared/deep", "written"):
+        person.create(f"{top}/{name}", b"wrong")
+    scene.create("shared/deep/child", "new")
+    app.set(f"{top}/written", b"good")
+    assert not scene.compare().plan.deletions
+    comparison = scene.run(f"{scene.list_commands()[0]} --delete-newer")
+    assert sorted(scene.read()) == ["new", "shared", "shared/deep", "shared/deep/child", "written"]
+    assert [conflict.path for conflict in comparison.conflicts] == [f"{top}/written"]
+    assert "2 came later and stay (they have children that stay)" in format_comparison(comparison)
+
+
+def test_the_printed_undo_takes_back_only_the_writes_of_the_restore(scene: Scene) -> None:
+    top, app = scene.top, scene.app
+    scene.create("gone", "gone/child", "overwritten", "other")
+    scene.person.delete(f"{top}/gone", recursive=True)
+    scene.person.set(f"{top}/overwritten", b"wrong")
+    damaged, restored = scene.read(), dict.fromkeys(["gone", "gone/child", "overwritten"], b"old")
+    scene.run()
+    good = {"other": b"good", "new": b"good"}
+    app.set(f"{top}/other", b"good")
+    app.create(f"{top}/new", b"good")
+    scene.run(scene.printed_undo)
+    assert scene.read() == damaged | good
+    scene.run()
+    assert scene.read() == restored | good
+
+
+def test_the_undo_of_a_restore_deletes_the_parents_that_it_has_created(scene: Scene) -> None:
+    scene.create("x", "x/a")
+    scene.person.delete(f"{scene.top}/x/a")
+    scene.app.delete(f"{scene.top}/x")
+    scene.run()
+    assert scene.read() == {"x": b"old", "x/a": b"old"}
+    scene.run(scene.printed_undo)
+    assert scene.read() == {}
+
+
+@pytest.mark.parametrize("parent_deleter", ["person", "app"])
+def test_an_interrupted_run_is_continued_and_gives_out_no_number_twice(scene: Scene, parent_deleter: str) -> None:
+    def end() -> None:
+        raise EndedBySignal(2)
+
+    ids = scene.app.create(f"{scene.top}/ids")
+    for _ in range(20):
+        scene.app.delete(scene.app.create(f"{ids}/n-", sequence=True))
+    scene.create(*(f"ids/{name}" for name in "abcdefgh"))
+    before = scene.read()
+    for name in "abcdefgh":
+        scene.person.delete(f"{ids}/{name}")
+    getattr(scene, parent_deleter).delete(ids)
+    for runs in itertools.count(1):
+        comparison = scene.compare()
+        assert runs < 40 and not comparison.conflicts
+        if comparison.plan.is_empty:
+            break
+        with suppress(EndedBySignal), progress.call_on_progress(end):
+            subtree_restore.apply_subtree_plan(scene.ensemble, comparison.plan, print)
+        with suppress(NoAuthError):
+            scene.app.delete(drawn := scene.app.create(f"{ids}/n-", sequence=True))
+            assert drawn >= f"{ids}/n-0000000028"
+    assert runs > 3 and scene.read() == before and scene.app.get_acls(ids)[0] == OPEN_ACL_UNSAFE
+
+
+def test_the_ephemeral_znodes_of_others_are_named(scene: Scene) -> None:
+    scene.create("x")
+    scene.app.create(f"{scene.top}/x/registered", ephemeral=True)
+    scene.person.create(f"{scene.top}/x/own-lock", ephemeral=True)
+    first = scene.person.last_zxid + 1
+    scene.person.delete(f"{scene.top}/x", recursive=True)
+    comparison = scene.run(f"zkboot restore --path {scene.top} --before {first:#x} --session {scene.person.client_id[0]:#x}")
+    assert [one.path for one in comparison.missing_ephemerals] == [f"{scene.top}/x/registered"]
+    assert scene.read() == {"x": b"old"} and "is back" not in describe_result(comparison)
+
+
+@pytest.fixture
+def no_wait(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(session_undo, "UPLOAD_WAIT_SECONDS", 0)
+
+
+@pytest.mark.usefixtures("no_wait")
+@pytest.mark.parametrize("lost_write", [0, 1, 2])
+def test_a_gap_before_or_within_the_mistake_is_refused(scene: Scene, lost_write: int) -> None:
+    scene.create("a", "b")
+    writes = [(scene.app, scene.top), (scene.person, f"{scene.top}/a"), (scene.person, f"{scene.top}/b")]
+    scene.bucket.upload_log()
+    zxids = []
+    for number, (client, path) in enumerate(writes):
+        zxids.append(client.set(path, b"wrong").mzxid)
+        scene.bucket.upload_log(is_lost=number == lost_write)
+    command = f"zkboot restore --path {scene.top} --before {zxids[1]:#x} --session {scene.person.client_id[0]:#x}"
+    for until in ("", f" --until {zxids[2]:#x}"):
+        with pytest.raises(
+            CommandRefused, match=f"lacks the transactions.*nothing was done; `zkboot history {scene.top} --below`"
+        ):
+            scene.compare(command + until)
+
+
+@pytest.mark.usefixtures("no_wait")
+def test_a_stream_that_has_stopped_still_undoes_what_it_has(scene: Scene) -> None:
+    top, app = scene.top, scene.app
+    scene.create("a", "b", "c", "d", "e")
+    for name in "abc":
+        scene.person.set(f"{top}/{name}", b"wrong")
+    for name in "de":
+        scene.person.delete(f"{top}/{name}")
+    (command,) = scene.list_commands()
+    scene.bucket.is_streaming = False
+    app.set(f"{top}/b", b"good")
+    app.delete(f"{top}/c")
+    app.create(f"{top}/d", b"good")
+    app.create(f"{top}/e")
+    with pytest.raises(UnknownFact, match="nothing was done; run the command again"):
+        scene.compare(command.partition(" --until")[0])
+    assert "WARNING: The stream cannot be followed beyond" in format_comparison(scene.run(command))
+    assert scene.read() == {"a": b"old", "b": b"good", "d": b"good", "e": b"old"}
+
+
+def test_flags_that_select_nothing_are_refused(scene: Scene) -> None:
+    scene.create("a", "b")
+    zxid = scene.person.set(f"{scene.top}/a", b"wrong").mzxid
+    person, app = (hex(client.client_id[0]) for client in (scene.person, scene.app))
+    cases = [
+        (f"/a --session {person},{app}", CommandRefused, f"session {app} changed nothing.*zkboot history"),
+        (f"/b --session {person}", CommandRefused, f"session {person} changed nothing"),
+        (f"/a --session {person}:delete", CommandRefused, "changed nothing"),
+        (f"/a --session {person} --until {zxid - 1:#x}", UsageError, "lies before the restore point"),
+        (f"/a --session {person} --until {person}", UsageError, "later than the ensemble's last transaction"),
+    ]
+    for words, error, message in cases:
+        with pytest.raises(error, match=message):
+            scene.compare(f"zkboot restore --before {zxid:#x} --path {scene.top}{words}")
