@@ -41,7 +41,7 @@ PROCEDURES = {
     "create": "halted.md#too-few-voters-remain",
     "delete": "full-heap.md full-heap.md#undo-a-deletion",
     "heap": "full-heap.md",
-    "history": "backup-and-recovery.md#find-the-restore-point",
+    "history": "backup-and-recovery.md#restore-one-znode",
     "import": "coming-from.md#import-the-data",
     "leave": "operations.md#reboot-or-replace-instances operations.md#pause-for-maintenance",
     "logs": "troubleshooting.md#log-messages-that-last",

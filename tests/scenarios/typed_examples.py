@@ -133,7 +133,7 @@ def make_a_mistake(operator: Operator) -> None:
     with ensemble.client(operator.member.address, 30) as client:
         mistake = client.set("/configs/app", b"mistake")
         operator.own_values["0x100002b3c4d0007"] = hex(client.client_id[0])
-    regions.write(operator.zk, "later", 1, BUCKET)
+    regions.write(operator.zk, f"after-{mistake.mzxid:x}", 1, BUCKET)
     operator.own_values |= dict.fromkeys(("10m ago", "2026-11-22T10:47:00Z"), format_time_with_ms((mistake.mtime - 2) / 1000))
     operator.own_values |= {"0x100000a31": hex(mistake.mzxid), "20261122T104700Z": backup_name}
 

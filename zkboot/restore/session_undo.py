@@ -4,7 +4,9 @@ The stream is replayed from the restore point to the present, and `session_chang
 have changed are read from the ensemble, so no write to another znode can stop the command.
 """
 
+import itertools
 import time
+from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from zkboot.backup.repository import BackupRepository
@@ -33,8 +35,8 @@ class UndoRequest(NamedTuple):
 
 class _Replay(NamedTuple):
     changes: SessionChanges
-    znodes: ZnodesByPath  # those of the changes' paths that exist at `last_zxid`
-    last_zxid: int
+    znodes: ZnodesByPath  # those of the changes' paths that exist at the end
+    end: RestoreChain  # the last transaction that was read, with the latest listing of the stream
 
 
 def compare_with_found_znodes(
@@ -54,14 +56,17 @@ def compare_with_found_znodes(
         top = subtree_restore.find_highest_missing_ancestor(session, path)
         live_subtree.commit_empty_transactions(session, 1)  # an idle ensemble would upload its last sessions only a minute later
         live_zxid = session.client.last_zxid
-    chain = _find_chain_after_upload(repository, cluster_id, request.before, live_zxid)
+    listings = _list_until_uploaded(repository, cluster_id, request.before, live_zxid)
+    for chain in listings:
+        if not chain.gap_reason:
+            break
     search.require_known_epoch(repository, request.before, chain)
     if request.selection.until_zxid and request.selection.until_zxid <= chain.last_zxid:
         raise UsageError("--until lies before the restore point: nothing was done", "give the zxid of the last wrong change")
     if chain.gap_reason:
-        raise _make_gap_error(request, chain, chain.last_zxid, chain.gap_reason)
-    changes, streamed, streamed_zxid = _replay(repository, chain, top, request)
-    _require_selected_changes(request, chain, changes, streamed_zxid, live_zxid)
+        raise _make_gap_error(request, chain, chain.gap_reason)
+    changes, streamed, end = _replay(repository, chain, listings, top, request)
+    _require_selected_changes(request, chain, changes, end, live_zxid)
     with ensemble.open_session() as session:
         session.await_result(session.client.sync_async("/"))
         live, unread_parents = live_subtree.read_live_znodes(session, top, changes.paths.__contains__)
@@ -79,17 +84,21 @@ def compare_with_found_znodes(
         missing_ephemerals=_find_unrestored_ephemerals(changes.ephemerals, live),
         selection=request.selection,
         conflicts=tuple(conflict for conflict in target.conflicts if conflict.before_zxid or request.delete_newer),
-        stream_warning=_describe_unknown_changes(streamed_zxid) if streamed_zxid < live_zxid else "",
+        stream_warning=_describe_unknown_changes(end.last_zxid) if end.last_zxid < live_zxid else "",
     )
 
 
-def _find_chain_after_upload(repository: BackupRepository, cluster_id: str, point: RestorePoint, live_zxid: int) -> RestoreChain:
-    """Return the chain to the restore point, after a short wait for the stream to have all that has happened since."""
+def _list_until_uploaded(
+    repository: BackupRepository, cluster_id: str, point: RestorePoint, live_zxid: int
+) -> Iterator[RestoreChain]:
+    """Yield the chain to the restore point again and again, until its stream has `live_zxid`, or should have had it long ago."""
     deadline = time.monotonic() + UPLOAD_WAIT_SECONDS
     while True:
+        is_late = time.monotonic() >= deadline
         chain = search.find_restore_chain(repository, point, cluster_id)
-        if _find_newest_zxid(chain) >= live_zxid or time.monotonic() >= deadline:
-            return chain
+        yield chain
+        if is_late or _find_newest_zxid(chain) >= live_zxid:
+            return
         time.sleep(UPLOAD_POLL_SECONDS)
 
 
@@ -97,33 +106,38 @@ def _find_newest_zxid(chain: RestoreChain) -> int:
     return max((segment.last_zxid for segment in chain.stream.segments), default=0)
 
 
-def _replay(repository: BackupRepository, chain: RestoreChain, top: str, request: UndoRequest) -> _Replay:
+def _replay(
+    repository: BackupRepository, chain: RestoreChain, later_listings: Iterable[RestoreChain], top: str, request: UndoRequest
+) -> _Replay:
     """Follow the subtree from the restore point up to the end of the stream, or up to its first gap."""
     tree = past_znodes.read_subtree_at(repository, chain, top, branch=request.path)
     changes = SessionChanges(request.path, request.selection, PROTECTED_PATHS)
-    last_zxid = chain.last_zxid
-    for block in past_znodes.read_later_blocks(chain):
-        for record in block.find_records_containing((*tree.relevant_byte_patterns, *command_marks.MARK_BYTE_PATTERNS)):
-            if command_marks.find_marked_command(record) == "restore":
-                changes.restore_sessions.add(decode_header(record).session)
-            tree.apply_transaction(record, "the stream", changes.observe)
-        last_zxid = block.last_zxid
-    return _Replay(changes, {path: tree.znodes[path] for path in changes.paths if path in tree.znodes}, last_zxid)
+    end = chain
+    for listed in itertools.chain([chain], later_listings):
+        end = listed._replace(last_zxid=end.last_zxid)
+        for block in past_znodes.read_later_blocks(end):
+            for record in block.find_records_containing(command_marks.MARK_BYTE_PATTERNS):
+                if command_marks.find_marked_command(record) == "restore":
+                    changes.restore_sessions.add(decode_header(record).session)
+            for record in block.find_records_containing(tree.relevant_byte_patterns):
+                tree.apply_transaction(record, "the stream", changes.observe)
+            end = end._replace(last_zxid=block.last_zxid)
+    return _Replay(changes, {path: tree.znodes[path] for path in changes.paths if path in tree.znodes}, end)
 
 
 def _require_selected_changes(
-    request: UndoRequest, chain: RestoreChain, changes: SessionChanges, streamed_zxid: int, live_zxid: int
+    request: UndoRequest, chain: RestoreChain, changes: SessionChanges, end: RestoreChain, live_zxid: int
 ) -> None:
     """Refuse unless all selected changes were read, and each named session has made one."""
     selection = request.selection
     listing = f"`{format_history_command(request.path)} --below`"
-    if (selection.until_zxid or 0) > max(live_zxid, streamed_zxid):
+    if (selection.until_zxid or 0) > max(live_zxid, end.last_zxid):
         raise UsageError(
             f"--until {selection.until_zxid:#x} is later than the ensemble's last transaction, {live_zxid:#x}: nothing was done",
             f"take the zxid from {listing}",
         )
-    if streamed_zxid < (selection.until_zxid or live_zxid):
-        raise _make_gap_error(request, chain, streamed_zxid, f"the stream lacks the transactions after {streamed_zxid:#x}")
+    if end.last_zxid < (selection.until_zxid or live_zxid):
+        raise _make_gap_error(request, end, f"the stream lacks the transactions after {end.last_zxid:#x}")
     if idle := [one for one in selection.ranges if one not in changes.used_ranges]:
         until = f" and up to {selection.until_zxid:#x}" if selection.until_zxid else ""
         raise CommandRefused(
@@ -133,10 +147,10 @@ def _require_selected_changes(
         )
 
 
-def _make_gap_error(request: UndoRequest, chain: RestoreChain, reached_zxid: int, reason: str) -> Exception:
+def _make_gap_error(request: UndoRequest, chain: RestoreChain, reason: str) -> Exception:
     problem = f"it is unknown what the sessions have changed, because {reason}: nothing was done"
     listing = f"`{format_history_command(request.path)} --below` has the commands for the changes that are known"
-    if _find_newest_zxid(chain) <= reached_zxid or search.may_gap_still_be_filled(chain._replace(last_zxid=reached_zxid)):
+    if _find_newest_zxid(chain) <= chain.last_zxid or search.may_gap_still_be_filled(chain):
         return UnknownFact(problem, f"run the command again in a minute. If that does not help, {listing}")
     return CommandRefused(problem, listing)
 

@@ -44,7 +44,6 @@ PROTECTED_PATHS = ("/zookeeper", IDENTITY_ZNODE)  # ZooKeeper's own znodes, and 
 MAX_LINES_PER_LIST = 20  # --json prints all lines
 MAX_TRANSACTION_BYTES = (1 << 20) - 1  # a longer transaction would make the clients wait, even if the servers accept it
 RETRY_ADVICE = "run the command again: it writes what is still missing"
-KIND_ADVICE = "to restore the kind, stop the znode's clients, delete the znode, and run the command again"
 EPHEMERALS_WARNING = (
     "Ephemeral znodes do not come back. Restart their clients, which may still believe that they hold a lock or are registered"
 )
@@ -344,8 +343,9 @@ def format_comparison(comparison: SubtreeComparison) -> str:
         counts += f"; {len(comparison.conflicts)} stay as others have left them"
     if comparison.stream_warning:
         lines.append(f"WARNING: {comparison.stream_warning}.")
-    if any(change.may_expire for change in comparison.kind_changes):
-        lines.append(f"WARNING: The server deletes a container or a znode with a TTL that has no children; {KIND_ADVICE}.")
+    if expiring := next((change for change in comparison.kind_changes if change.may_expire), None):
+        advice = _advise_on_kind(comparison, expiring)
+        lines.append(f"WARNING: The server deletes a container or a znode with a TTL that has no children; {advice}.")
     if comparison.missing_ephemerals:
         lines.append(f"WARNING: {EPHEMERALS_WARNING}.")
     if comparison.heap_warning:
@@ -383,8 +383,17 @@ def require_lasting(comparison: SubtreeComparison) -> None:
         raise ZkbootError(
             f"the data is restored, but the server will delete {escape_unprintable(expiring[0].describe())}{others}"
             " when no children are left",
-            KIND_ADVICE,
+            _advise_on_kind(comparison, expiring[0]),
         )
+
+
+def _advise_on_kind(comparison: SubtreeComparison, change: KindChange) -> str:
+    """With --session, the same command would take the operator's deletion for somebody else's work, and leave it."""
+    steps = "to restore the kind, stop the znode's clients, delete the znode, and run"
+    if comparison.selection is None:
+        return f"{steps} the command again"
+    command = format_restore_command(change.path, comparison.past.last_zxid + 1)
+    return f"{steps} `{command}`. That loses all later writes below the znode"
 
 
 def describe_result(comparison: SubtreeComparison) -> str:

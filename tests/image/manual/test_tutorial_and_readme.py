@@ -18,6 +18,7 @@ from tests.lab.manual import code_blocks, read_section
 from tests.lab.region import REGION
 
 INSTANCE, IMAGE, ZXID = "i-0123456789abcdef0", "ami-0123456789abcdef0", "0x100000a31"  # stand for what the reader has just seen
+SESSION = "0x100002b3c4d0007"  # so does this
 NAME = "zk.orders.internal"
 ANSWERS = {"Enter a value: ": "yes", "to go on: ": "tutorial"}
 READING = ("zkboot status", "zkboot logs", "zkboot history")
@@ -69,8 +70,9 @@ class Reader:
     def _checked(self, command: str) -> str:
         """Type the command for the last time, and read what it shows."""
         if command.startswith("zkboot history"):  # the deletion needs some seconds to reach the bucket
-            hint = self.terminal.region.wait_until(lambda: re.search(r"--before (0x\w+)", self.terminal.type(command)), "a hint")
-            self.own[ZXID] = hint[1]
+            flags = re.compile(r"--before (0x\w+) --session (0x\w+)")
+            hint = self.terminal.region.wait_until(lambda: flags.search(self.terminal.type(command)), "a hint")
+            self.own |= {ZXID: hint[1], SESSION: hint[2]}
             return ""
         if "--unit cloud-init-main" in command:  # an instance is in service just before its last line
 

@@ -162,11 +162,11 @@ def test_the_changes_of_one_transaction_keep_their_order(kept: Kept) -> None:
 
 @pytest.mark.parametrize("below", [False, True])
 def test_the_hint_after_a_recursive_delete_leads_to_the_whole_subtree(kept: Kept, below: bool) -> None:
-    shown, hint = history_output.format_history(
-        history_reader.read_znode_history(make_repository(kept.bucket), IDENTITY.cluster_id, "/tree", below), below
-    ).splitlines()[-2:]
+    history = history_reader.read_znode_history(make_repository(kept.bucket), IDENTITY.cluster_id, "/tree", below)
+    text = history_output.format_history(history, below)
+    (before,) = re.findall(r"deleted 4 znodes in /tree.*\n.*zkboot restore --path /tree --before (\w+)", text)
     found = search.find_restore_chain(
-        make_repository(kept.bucket), restore_point_parser.parse_restore_point(hint.split()[-1]), IDENTITY.cluster_id
+        make_repository(kept.bucket), restore_point_parser.parse_restore_point(before), IDENTITY.cluster_id
     )
     assert set(past_znodes.read_znodes_at(make_repository(kept.bucket), found, "/tree")) == {
         "/tree",
@@ -174,7 +174,6 @@ def test_the_hint_after_a_recursive_delete_leads_to_the_whole_subtree(kept: Kept
         "/tree/a/b",
         "/tree/c",
     }
-    assert "deleted it and 3 znodes below it" in shown
 
 
 def test_a_damaged_stream_is_given_up_once_and_its_backup_stays_good(kept: Kept, tmp_path: Path) -> None:

@@ -6,6 +6,7 @@ import re
 import shlex
 from collections.abc import Callable, Iterator
 from contextlib import suppress
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -21,7 +22,7 @@ from zkboot.backup import progress
 from zkboot.backup.store import ObjectListing
 from zkboot.cli.history_output import format_history
 from zkboot.cli.parser import parse_command_line
-from zkboot.errors import EndedBySignal, UnknownFact, UsageError
+from zkboot.errors import EndedBySignal, UnknownFact, UsageError, ZkbootError
 from zkboot.operator.preconditions import CommandRefused
 from zkboot.restore import live_subtree, session_undo, subtree_restore, undo_commands
 from zkboot.restore.history_reader import read_znode_history
@@ -225,6 +226,18 @@ def test_a_container_that_the_mistake_has_emptied_comes_back(scene: Scene) -> No
     assert scene.compare().plan.is_empty, "a second run does not bring back what the application has finished"
 
 
+def test_a_parent_that_is_a_container_now_gets_advice_that_works(scene: Scene) -> None:
+    scene.create("x", "x/a")
+    scene.person.delete(f"{scene.top}/x", recursive=True)
+    scene.create_container("x")
+    comparison = scene.run()
+    assert scene.read() == {"x": b"old", "x/a": b"old"}
+    with pytest.raises(
+        ZkbootError, match=f"delete the znode, and run `zkboot restore --path {scene.top}/x --before 0x[0-9a-f]+`"
+    ):
+        subtree_restore.require_lasting(comparison)
+
+
 @pytest.mark.parametrize("order", [(0, 1), (1, 0)])
 def test_two_attempts_are_undone_in_any_order(scene: Scene, order: tuple[int, int]) -> None:
     scene.create("x", "x/a", "x/a/deep", "x/b")
@@ -365,6 +378,22 @@ def test_a_stream_that_has_stopped_still_undoes_what_it_has(scene: Scene) -> Non
         scene.compare(command.partition(" --until")[0])
     assert "WARNING: The stream cannot be followed beyond" in format_comparison(scene.run(command))
     assert scene.read() == {"a": b"old", "b": b"good", "d": b"good", "e": b"old"}
+
+
+@pytest.mark.parametrize("is_mistake_uploaded", [False, True])
+def test_the_command_waits_for_the_stream(scene: Scene, is_mistake_uploaded: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+    scene.bucket.upload_log()
+    scene.create("a", "b")
+    scene.person.delete(f"{scene.top}/a")
+    first = scene.person.last_zxid
+    scene.person.delete(f"{scene.top}/b")
+    if is_mistake_uploaded:
+        scene.bucket.upload_log()
+    scene.app.delete(scene.app.create(f"{scene.top}/b", b"good"))
+    scene.bucket.is_streaming = False
+    monkeypatch.setattr(session_undo, "time", SimpleNamespace(monotonic=lambda: 0, sleep=lambda _: scene.bucket.upload_log()))
+    comparison = scene.run(f"zkboot restore --path {scene.top} --before {first:#x} --session {scene.person.client_id[0]:#x}")
+    assert scene.read() == {"a": b"old"} and not comparison.stream_warning
 
 
 def test_flags_that_select_nothing_are_refused(scene: Scene) -> None:

@@ -23,6 +23,7 @@ from tests.tools.bench.lost import lost
 from tests.tools.bench.quiet import quiet
 from tests.tools.bench.scale import scale
 from tests.tools.bench.silent import silent
+from tests.tools.bench.undo import undo
 
 
 class Measurement(NamedTuple):
@@ -67,6 +68,7 @@ MEASUREMENTS = {
     "stream": Measurement("what writers feel of the stream", felt.stream, 1),
     "lost": Measurement("the seconds of writes that are lost with all disks", lost, 1),
     "busy": Measurement("a million znodes at 5,000 transactions a second: restore, show, history", busy.busy, 4),
+    "undo": Measurement("restore --path of 100,000 znodes, with --session and without it", undo, 6, samples=3),
     "aged": Measurement("show and the plan of a restore, on a bucket of 60 days and of one day", aged.aged, 6),
     "memory": Measurement("each command's memory on the largest tree, against its limit", memory.memory, 6, samples=1),
     "tls": Measurement("what TLS costs: starts, writes, reads, connections, memory", tls.tls, 2),
