@@ -43,6 +43,8 @@ def parse_iso_time(text: str) -> float:
 
 def escape_unprintable(text: str, allowed_characters: str = "") -> str:
     """Escape a client's text, so that it stays on one line and cannot control a terminal. `allowed_characters` stay unescaped."""
+    if text.isprintable():
+        return text
     return "".join(
         char if char.isprintable() or char in allowed_characters else char.encode("unicode_escape").decode() for char in text
     )

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 from zkboot.cli.command_hints import HintRewriter
 from zkboot.restore.history_reader import ZnodeHistory
-from zkboot.restore.history_undos import Undo, ZnodeVersion, shorten_busy_writers
+from zkboot.restore.history_undos import Undo, ZnodeVersion
 from zkboot.restore.session_selection import to_unsigned
 from zkboot.restore.subtree_diff import is_in_any_subtree
 from zkboot.restore.subtree_restore import PROTECTED_PATHS, format_restore_command
@@ -25,7 +25,8 @@ def format_rows(history: ZnodeHistory, hints: HintRewriter) -> Iterator[str]:
     if not row_count:
         return
     yield "Who has changed what:"
-    for undo in shorten_busy_writers(history.undos):
+    # Busy writers come first, so that they push no other row out of sight.
+    for undo in sorted(history.undos, key=lambda undo: not undo.left_out_count):
         yield _describe_row(undo)
         yield from (f"  {line}" for line in _suggest_undo(history, undo, hints, is_only_row=row_count == 1))
     if history.deleted_in_gaps:
@@ -66,7 +67,7 @@ def _describe_writer(undo: Undo) -> str:
 
 def _suggest_undo(history: ZnodeHistory, undo: Undo, hints: HintRewriter, is_only_row: bool) -> Iterator[str]:
     if undo.left_out_count:
-        yield f"More rows like this one and the next ones are left out ({undo.left_out_count:,}). The list above has all changes."
+        yield f"This is a busy writer. Some of its rows are left out ({undo.left_out_count:,})."
     if undo.may_begin_earlier:
         yield "It may have begun earlier, before --since or in a gap. This row has only the changes that are listed."
     if undo.selection is None or undo.version in history.unreachable_versions:

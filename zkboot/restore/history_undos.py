@@ -1,7 +1,7 @@
 """The rows with which `zkboot history` ends: who has changed what, and what takes back only that. The operator chooses a row."""
 
 from bisect import bisect_left
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Hashable, Iterable, Mapping, Sequence
 from functools import partial
 from types import MappingProxyType
@@ -14,7 +14,7 @@ from zkboot.restore.session_selection import SessionSelection, join_into_ranges,
 from zkboot.restore.subtree_diff import is_in_any_subtree
 from zkboot.restore.znode_events import ZnodeEvent
 
-NEWEST_ROWS_SHOWN = 3  # of each busy writer, beside its largest row
+NEWEST_ROWS_KEPT = 3  # of each busy writer, beside the largest of its older rows
 
 
 class ZnodeVersion(NamedTuple):
@@ -38,7 +38,7 @@ class Undo(NamedTuple):
     session_count: int = 0
     life: SessionLife = SessionLife()  # of its first session
     may_begin_earlier: bool = False  # `--since` or a gap hides changes that came right before it
-    left_out_count: int = 0  # on the first row of a busy writer: its further rows, which are not shown
+    left_out_count: int = 0  # the further rows of the same busy writer
 
     @property
     def znode_count(self) -> int:
@@ -55,77 +55,74 @@ class RecursiveDelete(NamedTuple):
     later_write_count: int = 0  # the row's command leaves out no other write
 
 
+class _RunsByWriter:
+    """Keeps only a few runs of each writer, so that a busy application fills neither the screen nor the memory."""
+
+    def __init__(self) -> None:
+        self.kept: dict[Hashable, list[Run]] = {}
+        self.left_out_counts: Counter[Hashable] = Counter()
+
+    def add(self, writer: Hashable, run: Run) -> None:
+        runs = self.kept.setdefault(writer, [])
+        runs.append(run)
+        if len(runs) > 1 + NEWEST_ROWS_KEPT:
+            del runs[1 if len(runs[0].actions) > len(runs[1].actions) else 0]
+            self.left_out_counts[writer] += 1
+
+
 def list_undos(runs: Iterable[Run], lives: SessionLives) -> list[Undo]:
-    """Return a row for each run and for each shell loop, oldest first."""
-    undos = []
-    steps = []
-    run_counts: Counter[int] = Counter()
+    """Return a row for each run and for each shell loop, oldest first. Of a busy writer, only a few rows are returned.
+
+    A writer is a session, or else all the sessions that have each written nothing but the same znode, as a periodic job does.
+    """
+    by_session = _RunsByWriter()
     for run in runs:
-        run_counts[run.session] += 1
-        if run_counts[run.session] == 1 and shell_loops.may_be_step(run, lives):
-            steps.append(run)
+        by_session.add(run.session, run)
+    rows: list[tuple[Run, int]] = []  # each with the number of its writer's rows that are left out
+    steps: list[Run] = []
+    only_runs: list[Run] = []
+    for session, kept in by_session.kept.items():
+        if len(kept) > 1:
+            rows += [(run, by_session.left_out_counts[session]) for run in kept]
         else:
-            undos.append(_make_undo(run, lives))
-    undos += [_make_undo(step, lives) for step in steps if run_counts[step.session] > 1]
-    joined = list(shell_loops.join_loops([step for step in steps if run_counts[step.session] == 1], lives))
-    undos += [_make_undo(run, lives) for run in joined if not run.later_sessions]
-    loops = [run for run in joined if run.later_sessions]
-    if loops:
-        all_steps = [_make_undo(step, lives) for step in steps]
-        writers = sorted(undos + all_steps, key=_get_unsigned_session)
-        undos += [_make_undo(loop, lives)._replace(selection=_select_steps(loop, writers)) for loop in loops]
-    return sorted(undos, key=lambda undo: undo.version.before_zxid)
+            (steps if shell_loops.may_be_step(kept[0], lives) else only_runs).append(kept[0])
+    by_znode = _RunsByWriter()
+    for run in sorted([*only_runs, *shell_loops.join_loops(steps, lives)], key=lambda run: run.first.zxid):
+        if len(run.actions) == 1 and not run.first.command:
+            by_znode.add((run.first.path, run.first.action), run)
+        else:
+            rows.append((run, 0))
+    rows += [(run, by_znode.left_out_counts[writer]) for writer, kept in by_znode.kept.items() for run in kept]
+    writers = sorted(by_session.kept.values(), key=_get_unsigned_session)
+    undos = []
+    for run, left_out_count in sorted(rows, key=lambda row: row[0].first.zxid):
+        selection = _select_steps(run, writers) if run.later_sessions else select_session(run.session, run.last.zxid)
+        undo = Undo(ZnodeVersion(run.top, run.first.zxid), run.first, run.last, selection, Counter(run.actions.values()))
+        session_count, life = 1 + len(run.later_sessions), lives.get_life(run.session)
+        undos.append(undo._replace(session_count=session_count, life=life, left_out_count=left_out_count))
+    return undos
 
 
-def _make_undo(run: Run, lives: SessionLives) -> Undo:
-    version, selection = ZnodeVersion(run.top, run.first.zxid), select_session(run.session, run.last.zxid)
-    session_count = 1 + len(run.later_sessions)
-    return Undo(version, run.first, run.last, selection, run.count_actions(), session_count, lives.get_life(run.session))
+def _get_unsigned_session(runs: Sequence[Run]) -> int:
+    return to_unsigned(runs[0].session)
 
 
-def _get_unsigned_session(undo: Undo) -> int:
-    return to_unsigned(undo.first_event.session or 0)
-
-
-def _select_steps(loop: Run, writers: Sequence[Undo]) -> SessionSelection:
+def _select_steps(loop: Run, writers: Sequence[Sequence[Run]]) -> SessionSelection:
     """Return ranges of ids for a loop's sessions. They leave out each other session that may have done the same meanwhile.
 
-    The `writers` are the rows of single sessions, sorted by session.
+    `writers` has the kept runs of each session, sorted by session. A busy session may have done anything.
     """
     action, top, sessions = loop.first.action, loop.top, (loop.session, *loop.later_sessions)
+
+    def may_do_the_same(run: Run) -> bool:
+        if not (run.first.command or action in run.actions.values()):
+            return False
+        return is_in_any_subtree(run.top, [top]) or is_in_any_subtree(top, [run.top])
+
     find = partial(bisect_left, writers, key=_get_unsigned_session)
-    others = (
-        _get_unsigned_session(other)
-        for first, last in join_into_ranges(sessions, ())
-        for other in writers[find(first) : find(last)]
-        if other.first_event.zxid <= loop.last.zxid and loop.first.zxid <= other.last_event.zxid
-        if action in other.counts or other.first_event.command
-        if is_in_any_subtree(other.version.path, [top]) or is_in_any_subtree(top, [other.version.path])
-    )
+    between = (runs for first, last in join_into_ranges(sessions, ()) for runs in writers[find(first) : find(last)])
+    others = (runs[0].session for runs in between if len(runs) > NEWEST_ROWS_KEPT or any(map(may_do_the_same, runs)))
     return SessionSelection(join_into_ranges(sessions, others), loop.last.zxid, action)
-
-
-def shorten_busy_writers(undos: Sequence[Undo]) -> list[Undo]:
-    """Return few rows of each busy writer, and then all other rows. So no writer's rows push those of another out of sight.
-
-    A busy writer is a session with many rows, or the many sessions that have each written nothing but the same znode.
-    """
-    row_counts = Counter(undo.first_event.session for undo in undos)
-    by_writer: dict[Hashable, list[Undo]] = defaultdict(list)
-    for undo in undos:
-        event = undo.first_event
-        is_job = row_counts[event.session] == 1 and undo.znode_count == 1 and not event.command
-        by_writer[(event.path, event.action) if is_job else event.session].append(undo)
-    of_busy_writers: list[Undo] = []
-    others: list[Undo] = []
-    for rows in by_writer.values():
-        if len(rows) <= NEWEST_ROWS_SHOWN + 1:
-            others += rows
-            continue
-        newest, largest = rows[-NEWEST_ROWS_SHOWN:], max(reversed(rows), key=lambda undo: undo.znode_count)
-        first, *later = newest if largest in newest else [largest, *newest]
-        of_busy_writers += [first._replace(left_out_count=len(rows) - 1 - len(later)), *later]
-    return of_busy_writers + sorted(others, key=lambda undo: undo.version.before_zxid)
 
 
 def describe_last_deletion(events: Sequence[ZnodeEvent], undos: Sequence[Undo]) -> tuple[ZnodeEvent, RecursiveDelete] | None:

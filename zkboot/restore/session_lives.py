@@ -6,7 +6,6 @@ from typing import NamedTuple
 from zkboot.restore import command_marks
 from zkboot.zookeeper.file_formats.data_files import CLOSE_SESSION, CREATE_SESSION
 from zkboot.zookeeper.file_formats.log_blocks import LogBlock
-from zkboot.zookeeper.file_formats.transactions import decode_header
 
 
 class SessionLife(NamedTuple):
@@ -45,9 +44,7 @@ class SessionLives:
             self._first_read_at = self._first_read_at or block.timestamp_at(0)
             self.read_until = block.timestamp_at(block.transaction_count - 1)
         self._opened_at.update(block.find_session_times(CREATE_SESSION))
-        for record in block.find_records_containing(command_marks.MARK_BYTE_PATTERNS):
-            if command := command_marks.find_marked_command(record):
-                self.commands[decode_header(record).session] = command
+        self.commands.update(command_marks.find_marked_sessions(block))
 
     def _note_ends(self, block: LogBlock) -> None:
         for session, ended_at in block.find_session_times(CLOSE_SESSION):

@@ -1,18 +1,29 @@
 """Cuts each session's changes into runs. A run is what one row of `zkboot history` says, and what its command takes back.
 
 A run begins where a session deletes or overwrites a znode, or changes its ACLs. It ends before a pause, and before the session
-writes one of the run's znodes again. So after a right `set` and a wrong one, the second run finds the right data.
+writes one of the run's znodes again. So after a right `set` and a wrong one, the second run finds the right data. If the session
+has turned to another action in between, the run ends there:
+
+    set /app/b | delete /app/a, delete /app/b, delete /app
 """
 
-from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
-from itertools import groupby
+from itertools import groupby, islice
 from operator import attrgetter
+from typing import NamedTuple
 
 from zkboot.restore.znode_events import ZnodeEvent
 
 MAX_PAUSE_SECONDS = 60.0
+
+
+class _Turn(NamedTuple):
+    """Where a run's session has last turned to another action."""
+
+    before: ZnodeEvent
+    first: ZnodeEvent
+    earlier_znode_count: int
 
 
 @dataclass(slots=True)
@@ -24,6 +35,7 @@ class Run:
     stretch: int  # the number of gaps in the stream before it; no run crosses a gap
     actions: dict[str, str] = field(default_factory=dict)  # by path
     later_sessions: tuple[int, ...] = ()  # those of a shell loop's further steps
+    turn: _Turn | None = None
 
     @property
     def session(self) -> int:
@@ -33,9 +45,6 @@ class Run:
     def top(self) -> str:
         """The top of the smallest subtree that has all its znodes."""
         return find_common_top(self.actions)
-
-    def count_actions(self) -> dict[str, int]:
-        return dict(Counter(self.actions.values()))
 
 
 def find_common_top(paths: Iterable[str]) -> str:
@@ -56,23 +65,43 @@ def cut_into_runs(
         transaction = list(group)
         first, stretch = transaction[0], find_stretch(zxid)
         run = open_runs.get(first.session)
-        if run and (run.stretch != stretch or not (first.command or _continues(run, transaction))):
+        if run and (run.stretch != stretch or (_is_after_pause(run, first) and not first.command)):
             yield open_runs.pop(first.session)
-            run = None
-        if run is None:
-            actions = _add_actions({}, transaction)
-            if not any((event.command or actions[event.path] != "created") and may_begin_run(event) for event in transaction):
-                continue
+        elif run and not first.command and (repeated := {run.actions.get(event.path) for event in transaction} - {None}):
+            turn = run.turn
+            if turn and first.action == turn.first.action != "created" and first.action not in repeated:
+                yield _take_run_before_turn(run, turn)
+            else:
+                yield open_runs.pop(first.session)
+        if run := open_runs.get(first.session):
+            _extend(run, transaction)
+            continue
+        actions = _add_actions({}, transaction)
+        if any((event.command or actions[event.path] != "created") and may_begin_run(event) for event in transaction):
             open_runs[first.session] = Run(first, transaction[-1], stretch, actions)
-        else:
-            _add_actions(run.actions, transaction)
-            run.last = transaction[-1]
     yield from open_runs.values()
 
 
-def _continues(run: Run, transaction: Sequence[ZnodeEvent]) -> bool:
-    is_after_pause = abs(transaction[0].timestamp - run.last.timestamp) > MAX_PAUSE_SECONDS
-    return not is_after_pause and not any(event.path in run.actions for event in transaction)
+def _is_after_pause(run: Run, event: ZnodeEvent) -> bool:
+    return abs(event.timestamp - run.last.timestamp) > MAX_PAUSE_SECONDS
+
+
+def _extend(run: Run, transaction: Sequence[ZnodeEvent]) -> None:
+    first = transaction[0]
+    if any(event.action != first.action for event in transaction):
+        run.turn = None
+    elif first.action != run.last.action:
+        run.turn = _Turn(run.last, first, len(run.actions))
+    _add_actions(run.actions, transaction)
+    run.last = transaction[-1]
+
+
+def _take_run_before_turn(run: Run, turn: _Turn) -> Run:
+    """Return the part of a run before its turn. The run goes on with the rest."""
+    actions = iter(run.actions.items())
+    earlier = Run(run.first, turn.before, run.stretch, dict(islice(actions, turn.earlier_znode_count)))
+    run.first, run.actions, run.turn = turn.first, dict(actions), None
+    return earlier
 
 
 def _add_actions(actions: dict[str, str], transaction: Iterable[ZnodeEvent]) -> dict[str, str]:

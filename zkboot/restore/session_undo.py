@@ -20,7 +20,6 @@ from zkboot.restore.subtree_diff import ZnodesByPath
 from zkboot.restore.subtree_restore import PROTECTED_PATHS, LiveEnsemble, SubtreeComparison, format_history_command
 from zkboot.stream import search
 from zkboot.stream.point_in_time import RestoreChain, RestorePoint
-from zkboot.zookeeper.file_formats.transactions import decode_header
 
 UPLOAD_POLL_SECONDS = 0.5
 
@@ -116,9 +115,8 @@ def _replay(
     for listed in itertools.chain([chain], later_listings):
         end = listed._replace(last_zxid=end.last_zxid)
         for block in past_znodes.read_later_blocks(end):
-            for record in block.find_records_containing(command_marks.MARK_BYTE_PATTERNS):
-                if command_marks.find_marked_command(record) == "restore":
-                    changes.restore_sessions.add(decode_header(record).session)
+            marks = command_marks.find_marked_sessions(block)
+            changes.restore_sessions.update(session for session, command in marks if command == "restore")
             for record in block.find_records_containing(tree.relevant_byte_patterns):
                 tree.apply_transaction(record, "the stream", changes.observe)
             end = end._replace(last_zxid=block.last_zxid)

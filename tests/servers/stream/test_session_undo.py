@@ -396,6 +396,12 @@ def test_the_command_waits_for_the_stream(scene: Scene, is_mistake_uploaded: boo
     assert scene.read() == {"a": b"old"} and not comparison.stream_warning
 
 
+def test_without_the_stream_the_command_is_refused(scene: Scene) -> None:
+    scene.repository.stream_enabled = False
+    with pytest.raises(CommandRefused, match=r"backup\.stream is off: nothing was done"):
+        scene.compare(f"zkboot restore --path {scene.top} --before 0x1 --session 0x1")
+
+
 def test_flags_that_select_nothing_are_refused(scene: Scene) -> None:
     scene.create("a", "b")
     zxid = scene.person.set(f"{scene.top}/a", b"wrong").mzxid

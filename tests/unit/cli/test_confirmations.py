@@ -12,7 +12,8 @@ from zkboot.cli import parser, request_sender
 from zkboot.errors import EXIT_DONE, EXIT_FAILED
 from zkboot.remote import run_command
 from zkboot.remote.request import QUESTION_PREFIX, CommandResult, Request
-from zkboot.settings.keys import Aws, Node, Settings
+from zkboot.restore.subtree_restore import apply_subtree_plan
+from zkboot.settings.keys import Aws, Backup, Node, Settings
 
 # Each command line with the function that makes its first change.
 EFFECTS = {
@@ -50,7 +51,7 @@ READINGS = {
     "remote.discovery.build_aws_settings": Aws("b"),
     "remote.leftovers.find_leftovers": LEFTOVERS,
     "restore.subtree_restore.LiveEnsemble.from_settings": MagicMock(
-        **{"open_session.return_value.__enter__.return_value.client.last_zxid": 5}
+        **{"open_session.return_value.__enter__.return_value.client": MagicMock(last_zxid=5, client_id=(7, b""))}
     ),
     "restore.subtree_restore.make_past_subtree_reader": None,
     "restore.subtree_restore.compare_with_past": MagicMock(**{"plan.is_empty": False, "past.last_zxid": 4}),
@@ -128,20 +129,30 @@ def test_a_rehearsal_does_not_write_a_path_into_the_live_ensemble() -> None:
     assert not has_effect("restore --path /a --before 0x5 --rehearsal")
 
 
+@pytest.mark.parametrize(
+    ("stream", "undo"), [("on", "0x6 --session 0x7 --delete-newer`"), ("off", "0x6 --delete-newer`. The stream is off")]
+)
 def test_a_restore_warns_before_its_question_and_names_its_undo_before_its_first_write(
-    capsys: pytest.CaptureFixture[str],
+    stream: str, undo: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
+    load_settings = resolve_name("zkboot.cli.restore_command.load_command_settings")
+    load_settings.return_value = load_settings.return_value._replace(backup=Backup(stream=stream))
+    monkeypatch.setattr("zkboot.restore.subtree_restore.apply_subtree_plan", apply_subtree_plan)
+    monkeypatch.setattr("zkboot.restore.subtree_restore.PlanWriter", MagicMock(**{"return_value.write": reach_effect}))
+    monkeypatch.setattr("zkboot.restore.command_marks.write_mark", MagicMock())
     resolve_name("zkboot.restore.undo_commands.find_bucket_problem").return_value = "this change cannot be undone"
     assert not has_effect("restore --path /a --before 0x5", "staging")
     assert "WARNING: this change cannot be undone" in capsys.readouterr().out
-    assert has_effect("restore --path /a --before 0x5") and "`zkboot restore --path /a --before 0x6" in capsys.readouterr().out
+    assert (
+        has_effect("restore --path /a --before 0x5") and f"`zkboot restore --path /a --before {undo}" in capsys.readouterr().out
+    )
 
 
 @pytest.mark.parametrize("is_empty", [True, False])
 def test_a_restored_znode_that_will_expire_is_no_success(
     is_empty: bool, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    expiring = SimpleNamespace(may_expire=True, describe=lambda: "/a")
+    expiring = SimpleNamespace(path="/a", may_expire=True, describe=lambda: "/a")
     comparison = MagicMock(kind_changes=[expiring], **{"plan.is_empty": is_empty, "past.last_zxid": 4})
     resolve_name("zkboot.restore.subtree_restore.compare_with_past").return_value = comparison
     monkeypatch.setattr("zkboot.restore.subtree_restore.apply_subtree_plan", MagicMock())

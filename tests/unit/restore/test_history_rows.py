@@ -181,7 +181,11 @@ def test_a_session_whose_beginning_was_not_read_has_no_age(tmp_path: Path) -> No
 
 SEPARATE_ROWS = {
     "a right set and a wrong one": [[jute.set_data(CHILDREN[0], b"right")], [overwrite(CHILDREN[0])]],
-    "a right set and a deletion": [[overwrite(CHILDREN[0])], [delete(CHILDREN[0]), delete(CHILDREN[1])]],
+    "a right set and a deletion": [[overwrite(CHILDREN[2]), overwrite(CHILDREN[1])], list(map(delete, CHILDREN))],
+    "a deletion, a creation and a recursive delete": [
+        [delete("/topics/idle"), create("/topics/z")],
+        list(map(delete, [*CHILDREN, "/topics/z", "/topics"])),
+    ],
     "a person comes back after a while": [[overwrite(CHILDREN[0]), *SECOND * 90], [overwrite(CHILDREN[3])]],
     "two commands": [job(8, overwrite(CHILDREN[0])), job(9, overwrite(CHILDREN[1]))],
     "a loop with a long pause": [[*loop(*each(delete, CHILDREN[:3])), *SECOND * 30], job(200, delete(CHILDREN[3]))],
@@ -202,7 +206,9 @@ SEPARATE_ROWS = {
 def test_the_operator_chooses_between_several_rows(tmp_path: Path, story: str) -> None:
     logged = [one for part in SEPARATE_ROWS[story] for one in part]
     lines = read_lines(tmp_path, logged)
-    expected = [[one for one in writes_of(part) if one.kind != create("/").kind] for part in SEPARATE_ROWS[story]]
+    expected = [
+        [one for one in writes_of(part) if one.session != APPLICATION or one.kind == SET_DATA] for part in SEPARATE_ROWS[story]
+    ]
     assert list_taken_back(lines, logged) == expected and asks_to_choose(lines)
 
 
@@ -244,8 +250,8 @@ def test_busy_applications_leave_the_row_of_a_person_at_the_end(tmp_path: Path) 
     logged = [*mistake, *sessions, *loop(*each(overwrite, ["/topics/idle"] * 200))]
     lines = read_lines(tmp_path, logged)
     taken_back = list_taken_back(lines, logged)
-    assert taken_back[-1] == writes_of(mistake) and len(taken_back) == 21 * 3 + 1
-    assert sum("left out (47)" in line for line in lines) == 20 and asks_to_choose(lines)
+    assert taken_back[-1] == writes_of(mistake) and len(taken_back) == 21 * 4 + 1
+    assert sum("left out (46)" in line for line in lines) == 20 * 4 and asks_to_choose(lines)
 
 
 def test_the_largest_row_of_a_busy_session_is_shown(tmp_path: Path) -> None:

@@ -92,16 +92,16 @@ class TransactionHeader(NamedTuple):
 
 
 def decode_header(record: data_files.LogEntry) -> TransactionHeader:
-    return TransactionHeader(*TXN_HEADER_STRUCT.unpack_from(record.payload))
+    return TransactionHeader._make(TXN_HEADER_STRUCT.unpack_from(record.payload))
 
 
 def decode_effect(record: data_files.LogEntry, log_path: str) -> TransactionEffect:
     """Decode the changes and the digest of a transaction. Raises DamagedData, which names the log and the offset."""
     try:
-        header = decode_header(record)
+        session, _, _, _, kind = TXN_HEADER_STRUCT.unpack_from(record.payload)
         reader = JuteReader(record.payload[TXN_HEADER_BYTES:])
-        is_pathless_close = is_close_session_without_paths(record.payload)
-        changes = () if is_pathless_close else tuple(_decode_changes(header.kind, reader, header.session))
+        is_pathless_close = kind == data_files.CLOSE_SESSION and is_close_session_without_paths(record.payload)
+        changes = () if is_pathless_close else tuple(_decode_changes(kind, reader, session))
         trailer = reader.remaining_bytes()
         return TransactionEffect(
             changes, TreeDigest(*TXN_DIGEST_STRUCT.unpack(trailer)) if len(trailer) == TXN_DIGEST_STRUCT.size else None
@@ -190,9 +190,9 @@ class JuteReader:
         return self._data.startswith(NULL_BUFFER, self._offset)
 
     def read_buffer(self) -> bytes:
-        size = max(self.read_int(), 0)
-        begin = self._offset
-        self._skip_bytes(size)
+        (size,) = INT.unpack_from(self._data, self._offset)
+        begin = self._offset + INT.size
+        self._skip_bytes(INT.size + size if size > 0 else INT.size)
         return self._data[begin : self._offset]
 
     def read_string(self) -> str:
