@@ -4,6 +4,7 @@ import json
 import re
 from collections.abc import Callable, Sequence
 from pathlib import Path
+from unittest.mock import create_autospec
 
 import pytest
 
@@ -17,6 +18,7 @@ from zkboot.restore.history_reader import ZnodeHistory, read_znode_history
 from zkboot.restore.session_selection import parse_selection
 from zkboot.stream import segments
 from zkboot.stream.point_in_time import LATEST, RestorePoint
+from zkboot.stream.replay import Stream
 from zkboot.zookeeper.file_formats.transactions import DELETE, DELETE_CONTAINER, SET_ACL, SET_DATA
 
 START = 1 << 32
@@ -306,6 +308,16 @@ def test_a_change_that_no_command_takes_back_is_no_row(tmp_path: Path, later: li
     mistake = list(map(delete, CHILDREN))
     last_line = read_lines(tmp_path, mistake + later, path="/")[-1]
     assert list_taken_back([last_line], mistake + later) == [mistake] and "--path /topics " in last_line
+
+
+@pytest.mark.parametrize(("below", "most_reads"), [(True, 1), (False, 2)])
+def test_the_stream_is_read_again_only_for_descendants_that_are_not_listed(
+    tmp_path: Path, below: bool, most_reads: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    read_blocks = create_autospec(Stream.read_blocks, side_effect=Stream.read_blocks)
+    monkeypatch.setattr(Stream, "read_blocks", read_blocks)
+    logged = [*by(APPLICATION, delete("/topics/idle")), *loop(*each(delete, [*CHILDREN, "/topics"]))]
+    assert len(read_history(tmp_path, logged, below).undos) == 2 and read_blocks.call_count == most_reads
 
 
 def mark(name: str) -> Transaction:
