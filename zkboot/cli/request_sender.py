@@ -106,8 +106,12 @@ def run_command_on_member(options: Namespace, argv: list[str], member_execution:
 
 
 def _refuse_if_sessions_are_unknown(options: Namespace, instance_id: str, answer: CommandResult) -> None:
-    """Replace an old member's error, after which an operator might leave the flags out."""
-    if answer.exit_code == UsageError.exit_code and getattr(options, "session", None) and "does not know --" in answer.errors:
+    """Replace an old member's error, after which an operator might leave the flags out.
+
+    This machine has parsed the same command line, so only an older parser refuses it.
+    """
+    is_unparsed = answer.exit_code == UsageError.exit_code and "see zkboot restore --help" in answer.errors
+    if is_unparsed and getattr(options, "session", None):
         raise MemberTooOld(
             f"{instance_id} has a zkboot older than 0.20.0, which does not know --session: nothing was done",
             "upgrade the members (docs/operations.md#upgrade), and run the command again. Do not just leave --session out: that"

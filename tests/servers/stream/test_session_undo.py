@@ -184,6 +184,49 @@ def test_what_others_have_written_since_stays_and_is_named_with_the_way_to_overw
     assert "zkboot restore" not in advice[f"{top}/parent"], "that would move its children back too"
 
 
+def test_a_znode_that_the_session_writes_again_comes_back_with_the_work_in_between(scene: Scene) -> None:
+    scene.create("a", "b")
+    first = scene.person.set(f"{scene.top}/a", b"wrong").mzxid
+    scene.person.set(f"{scene.top}/b", b"wrong")
+    scene.app.set(f"{scene.top}/a", b"good")
+    for name in "ab":
+        scene.person.set(f"{scene.top}/{name}", b"worse")
+    scene.run(f"zkboot restore --path {scene.top} --before {first:#x} --session {scene.person.client_id[0]:#x}")
+    assert scene.read() == {"a": b"good", "b": b"old"}
+
+
+def test_only_the_changes_in_the_path_are_taken_back(scene: Scene) -> None:
+    scene.create("x", "x/a", "x/b")
+    first = scene.person.set(f"{scene.top}/x", b"meant").mzxid
+    scene.person.delete(f"{scene.top}/x", recursive=True)
+    scene.person.set("/zkboot", scene.top.encode())
+    flags = f"--before {first:#x} --session {scene.person.client_id[0]:#x}"
+    assert "/zkboot" not in format_comparison(scene.compare(f"zkboot restore --path / {flags}"))
+    scene.run(f"zkboot restore --path {scene.top}/x/a {flags}")
+    assert scene.read() == {"x": b"meant", "x/a": b"old"}
+
+
+def test_a_znode_that_came_and_went_in_one_transaction_is_no_deletion(scene: Scene) -> None:
+    scene.create("a")
+    scene.person.delete(f"{scene.top}/a")
+    first = scene.person.last_zxid
+    with scene.person.transaction() as transaction:
+        transaction.create(f"{scene.top}/transient")
+        transaction.delete(f"{scene.top}/transient")
+    scene.run(f"zkboot restore --path {scene.top} --before {first:#x} --session {scene.person.client_id[0]:#x}:delete")
+    assert scene.read() == {"a": b"old"}
+
+
+def test_a_container_that_an_application_has_emptied_stays_deleted(scene: Scene) -> None:
+    scene.create_container("box", b"old")
+    scene.create("box/a")
+    scene.person.set(f"{scene.top}/box", b"wrong")
+    scene.app.delete(f"{scene.top}/box/a")
+    wait_for("the server deletes the container", lambda: not scene.app.exists(f"{scene.top}/box"))
+    comparison = scene.compare()
+    assert comparison.plan.is_empty and [conflict.later_change for conflict in comparison.conflicts] == ["deleted"]
+
+
 def test_data_and_acls_count_apart(scene: Scene) -> None:
     top, app, person = scene.top, scene.app, scene.person
     scene.create("a", "b")

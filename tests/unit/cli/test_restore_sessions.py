@@ -15,7 +15,7 @@ from zkboot.restore.session_selection import join_into_ranges, parse_selection
 from zkboot.settings.keys import Aws, Settings
 
 PATH_RESTORE = ("restore", "--path", "/a", "--before", "0x5")
-OLD_ANSWER = "zkboot restore does not know --session 0x7; see zkboot restore --help"
+OLD_ANSWER = "argument NAME: not allowed with argument --before; see zkboot restore --help"
 
 
 @pytest.mark.parametrize("cluster", ["", "orders"], ids=["on a member", "from another machine"])

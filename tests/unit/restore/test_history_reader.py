@@ -206,6 +206,11 @@ def test_a_version_beside_a_gap_is_offered_if_a_backup_leads_to_it(
     assert f"zkboot restore --path /shop --before {zxid}" in read_history_with_gaps(tmp_path, logged, lost, backup_sizes)
 
 
+def test_a_row_before_a_gap_has_a_command_although_a_row_after_it_has_none(tmp_path: Path) -> None:
+    text = read_history_with_gaps(tmp_path, [CREATE, CHANGE, OTHER, OTHER, CHANGE], {2}, (1,))
+    assert re.findall(r"--before (\w+)", text) == ["0x100000002"] and "No readable backup leads to" in text
+
+
 def test_no_command_leads_to_the_data_that_an_import_has_replaced(tmp_path: Path) -> None:
     """The replaced data ends right before the zxid with which the other ensemble changed its own /shop."""
     bucket, start = MemoryBucket(), 1 << 32

@@ -181,6 +181,10 @@ def test_a_session_whose_beginning_was_not_read_has_no_age(tmp_path: Path) -> No
     assert list_taken_back(lines, logged) == [[one] for one in logged] and "(open for an unknown time)" in lines[-3]
 
 
+def test_a_session_that_the_backup_has_is_at_least_as_old_as_the_backup(tmp_path: Path) -> None:
+    assert "session 0x7 (open for over 60 min) deleted" in read_lines(tmp_path, [*HOUR, delete(CHILDREN[0])])[-3]
+
+
 SEPARATE_ROWS = {
     "a right set and a wrong one": [[jute.set_data(CHILDREN[0], b"right")], [overwrite(CHILDREN[0])]],
     "a right set and a deletion": [[overwrite(CHILDREN[2]), overwrite(CHILDREN[1])], list(map(delete, CHILDREN))],
@@ -212,6 +216,24 @@ def test_the_operator_chooses_between_several_rows(tmp_path: Path, story: str) -
         [one for one in writes_of(part) if one.session != APPLICATION or one.kind == SET_DATA] for part in SEPARATE_ROWS[story]
     ]
     assert list_taken_back(lines, logged) == expected and asks_to_choose(lines)
+
+
+@pytest.mark.parametrize(
+    ("earlier", "later"), [([open_session(9), *SECOND * 30], []), ([], [open_session(9)])], ids=["old", "lasting"]
+)
+def test_a_session_that_is_older_than_its_write_or_outlasts_it_is_no_step(
+    tmp_path: Path, earlier: list[Transaction], later: list[Transaction]
+) -> None:
+    steps = loop(*each(delete, CHILDREN[:3]))
+    logged = [*earlier, *steps, *later, *by(9, delete(CHILDREN[3])), *SECOND * (300 if later else 0)]
+    assert list_taken_back(read_lines(tmp_path, logged), logged) == [writes_of(steps), by(9, delete(CHILDREN[3]))]
+
+
+def test_a_loop_leaves_out_a_busy_session_whose_row_is_left_out(tmp_path: Path) -> None:
+    steps = [job(session, delete(path)) for session, path in zip((100, 102, 103), CHILDREN, strict=False)]
+    busy = job(101, delete("/topics/idle"), closes=False)
+    logged = [*steps[0], *busy, *steps[1], *steps[2], *SECOND * 90, *by(101, *[overwrite(CHILDREN[4])] * 9)]
+    assert list_taken_back(read_lines(tmp_path, logged), logged)[-1] == [one for step in steps for one in writes_of(step)]
 
 
 TASKS = [f"/topics/t0/task{number}" for number in range(6)]
