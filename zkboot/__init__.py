@@ -8,7 +8,7 @@ This package is no library. Its interface is the command line, its JSON, the set
 
 from zkboot import former_names
 
-__version__ = "0.19.1"
+__version__ = "0.20.0"
 
 old_names = former_names.old_names  # a kept name
 

@@ -43,6 +43,7 @@ RELEASES = {
     "0.17.0": "093a4556",
     "0.18.0": "48718eff",
     "0.19.0": "65b80c64",
+    "0.19.1": "7bee9b46",
 }
 CLUSTER, NAME, ZONE = "upgraded", "zk.upgraded.internal", "Z0123456789ABCDEFGHIJ"
 WAIT = ("status", "--wait", "--timeout", "20m")

@@ -18,7 +18,7 @@ CHANGED_DEFAULTS = {
 
 
 def test_each_release_has_its_list():
-    assert {"0.1.0", "0.19.1", *(f"0.{minor}.0" for minor in range(7, 20))} <= RELEASES.keys() == PYTHON_NAMES.keys()
+    assert {"0.1.0", "0.19.1", *(f"0.{minor}.0" for minor in range(7, 21))} <= RELEASES.keys() == PYTHON_NAMES.keys()
 
 
 def test_nothing_public_was_lost():
