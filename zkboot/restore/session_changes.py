@@ -44,6 +44,8 @@ class _Write(NamedTuple):
     first_zxid: int
     left: Znode | None
     is_overtaken: bool = False  # whether somebody else has written since
+    empty_parent: Znode | None = None  # what a client has created in the place of the deleted znode
+    is_deleted_again: bool = False  # whether a client has deleted that again, which counts only while the znode is missing
 
 
 class SessionChanges:
@@ -56,8 +58,9 @@ class SessionChanges:
         self._data: dict[str, _Write] = {}
         self._acls: dict[str, _Write] = {}
         self._needed_parents: set[str] = set()  # the ancestors of the znodes that the selected sessions have deleted
-        self._deleted_parents: dict[str, Znode] = {}  # those of them that anybody has deleted, as they were then
         self._emptied_paths: set[str] = set()  # those of them that the server has deleted
+        # The parents that may come back, as anybody has last deleted them, but without the selected writes.
+        self._deleted_parents: dict[str, Znode] = {}
         self.restore_sessions: set[int] = set()  # the sessions of `zkboot restore`
         self.used_ranges: set[SessionRange] = set()
         self.ephemerals: dict[str, Znode] = {}  # the other sessions' ephemeral znodes that were changed, as they were found
@@ -86,7 +89,8 @@ class SessionChanges:
         is_emptied = has_expired and path in self._needed_parents and path not in self._deleted_parents
         if is_emptied:
             self._emptied_paths.add(path)
-        if new is None and path in self._needed_parents:
+        has_counted = znode.stat.children_ever_created and (selected_by or path in self._data)
+        if new is None and (path in self._needed_parents or has_counted):
             self._note_deleted_parent(path, znode)
         written = {"changed": [self._data], "ACLs changed": [self._acls]}.get(action, [self._data, self._acls])
         for writes in written:
@@ -95,9 +99,10 @@ class SessionChanges:
             elif write := writes.get(path):
                 if header.session in self.restore_sessions:
                     # The undo of a later mistake, or of an undo, can bring back what the selected sessions had left.
-                    writes[path] = write._replace(is_overtaken=not _is_as_left(write, new, writes is self._data))
-                elif not (write.left is None and (has_expired or (old is None and _is_empty_parent(new)))):
-                    writes[path] = write._replace(is_overtaken=True)
+                    is_overtaken = not _is_as_left(write, new, writes is self._data)
+                    writes[path] = write._replace(is_overtaken=is_overtaken, is_deleted_again=False)
+                else:
+                    writes[path] = _after_other_write(write, old, new, has_expired)
         if new is None and (selected_by or is_emptied):
             self._note_selected_deletion(path)
 
@@ -115,9 +120,11 @@ class SessionChanges:
             self._needed_parents.update(list_ancestors([path]))
 
     def _note_deleted_parent(self, path: str, znode: Znode) -> None:
-        former = self._deleted_parents.get(path, znode)
-        kept = former if _is_empty_parent(znode) else znode
-        self._deleted_parents[path] = _with_highest_counter(kept, former, znode)
+        data, acls = self._data.get(path), self._acls.get(path)
+        found = _combine(data and data.found, acls and acls.found, znode) or znode
+        undone, _ = _keep_later_writes(found, znode, data, acls)
+        former = self._deleted_parents.get(path, undone)
+        self._deleted_parents[path] = _with_highest_counter(former if _is_empty_parent(znode) else undone, former, znode)
 
     def observe_live(self, streamed: ZnodesByPath, live: ZnodesByPath) -> None:
         """Note the writes that came after the end of the stream, which has led to the znodes `streamed`."""
@@ -139,7 +146,9 @@ class SessionChanges:
         conflicts: dict[str, Conflict] = {}
         for path in sorted(self._data.keys() | self._acls.keys()):
             data, acls, now = self._data.get(path), self._acls.get(path), live.get(path)
-            overtaken = [write for write in (data, acls) if write and write.is_overtaken]
+            overtaken = [
+                write for write in (data, acls) if write and (write.is_overtaken or (write.is_deleted_again and not now))
+            ]
             found = _combine(data and data.found, acls and acls.found, now)
             if found is None:
                 if now and overtaken:
@@ -165,7 +174,7 @@ class SessionChanges:
             former = self._deleted_parents.get(path)
             if (now := live.get(path)) and former:
                 znodes[path] = _with_data_of(former, now) if _is_blocked(now, former) else _with_highest_counter(now, former)
-            elif now is None and (missing := only_as_parents.get(path) or former or streamed.get(path)):
+            elif now is None and (missing := former or only_as_parents.get(path) or streamed.get(path)):
                 znodes[path] = missing
                 conflicts.pop(path, None)
         return UndoTarget(znodes, tuple(created_paths), tuple(conflicts.values()))
@@ -176,15 +185,25 @@ def _note_selected_write(writes: dict[str, _Write], path: str, write: _Write) ->
     writes[path] = earlier._replace(left=write.left) if earlier and not earlier.is_overtaken else write
 
 
+def _after_other_write(write: _Write, old: Znode | None, new: Znode | None, has_expired: bool) -> _Write:
+    """An empty parent may come and go in the place of a deleted znode. Any other write overtakes the selected ones."""
+    if write.left is None and new is None:
+        return write._replace(is_deleted_again=not has_expired)
+    if write.left is None and old is None and _is_empty_parent(new):
+        return write._replace(empty_parent=new, is_deleted_again=False)
+    return write._replace(is_overtaken=True)
+
+
 def _is_empty_parent(znode: Znode | None) -> bool:
     """Whether the znode is as a client creates a missing parent: without data, and never written."""
     return znode is not None and not (znode.data or znode.stat.version or znode.stat.aversion) and znode.kind != "ephemeral"
 
 
 def _is_as_left(write: _Write, znode: Znode | None, compares_data: bool) -> bool:
-    if write.left is None or znode is None:
-        return write.left is None and (znode is None or _is_empty_parent(znode))
-    return znode.data_or_none == write.left.data_or_none if compares_data else set(znode.acl) == set(write.left.acl)
+    if znode is None or (write.left is None and _is_empty_parent(znode)):
+        return write.left is None
+    left = write.left or write.empty_parent
+    return left is not None and (znode.data_or_none == left.data_or_none if compares_data else set(znode.acl) == set(left.acl))
 
 
 def _is_blocked(now: Znode, found: Znode) -> bool:
