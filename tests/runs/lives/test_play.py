@@ -13,7 +13,7 @@ from tests.tools.lives import events, judge, mistakes, questions
 from tests.tools.lives.life import Life, Shape
 from tests.tools.lives.play import Action, Plot, Step, draw_plot, play, shrink
 from zkboot.backup import retention
-from zkboot.restore import change_series
+from zkboot.restore import session_changes, session_runs, shell_loops
 from zkboot.stream import clock_jumps, compaction, replay, search
 
 SAMPLE = range(80)
@@ -34,7 +34,8 @@ def test_a_sample_keeps_every_rule() -> None:
         "advised versions",
     } <= counts.keys()
     assert {"prunes", "moves", "lossless restores", "failed drills", "ambiguous times", "later numbers"} <= counts.keys()
-    assert counts["undone mistakes"] > counts["doubtful mistakes"] > 0
+    assert {"rows of loops", "only rows", "conflicts", "undone restores", "mistakes in gaps"} <= counts.keys()
+    assert counts["undone mistakes"] > max(len(SAMPLE), 5 * (counts["typed undos"] + counts["hidden rows"]))
 
 
 @pytest.mark.parametrize("seed", (100, 291, 684, 2544, 5252, 5746, 5761, 6097, 7648, 7767, 9548))
@@ -46,6 +47,18 @@ def test_a_life_that_has_found_a_fault_keeps_every_rule(seed: int) -> None:
 @pytest.mark.parametrize("seed", (4785, 6983))
 def test_a_life_with_a_znode_between_two_gaps_keeps_every_rule(seed: int) -> None:
     outcome = play(draw_plot(seed))
+    assert not outcome.violation, "\n".join(outcome.story)
+
+
+@pytest.mark.parametrize("seed", (27, 199, 209))
+def test_a_mistake_that_the_sample_lacks_is_undone(seed: int) -> None:
+    """An application deletes a parent that must come back (27, 209), or a session that begins in a loop goes on (199)."""
+    outcome = play(Plot(Shape(), (Step(mistakes.undo_by_rows, seed),)))
+    assert not outcome.violation, "\n".join(outcome.story)
+
+
+def test_a_mistake_that_is_followed_by_an_expired_queue_repeats_no_number() -> None:
+    outcome = play(draw_plot(510))
     assert not outcome.violation, "\n".join(outcome.story)
 
 
@@ -90,7 +103,7 @@ def loop_forever(*arguments: object) -> None:
 @pytest.mark.parametrize("search_function", [loop_forever, lambda *_: bytes(1 << 30)])
 def test_a_search_without_an_end_is_noticed(monkeypatch: pytest.MonkeyPatch, search_function: object) -> None:
     monkeypatch.setattr(replay.Stream, "find_spans_between", search_function)
-    violation = play(Plot(Shape(), (Step(events.writes), Step(questions.history)))).violation
+    violation = play(Plot(Shape(), (Step(events.writes), Step(questions.top)))).violation
     assert violation and violation.rule == "no end"
 
 
@@ -101,8 +114,9 @@ def test_a_search_without_an_end_is_noticed(monkeypatch: pytest.MonkeyPatch, sea
         ("silent gap", search, "_describe_end_of_generation", "", [events.all_terminated]),
         ("wrong lineage", search, "_describe_replacement", "", [events.move, events.idle_hours, events.move]),
         ("pruned too much", retention, "select_base_of_window", {}, [events.change_retention, *[events.busy_day] * 8]),
-        ("wrong undo", change_series, "_is_similar", False, [mistakes.undo_by_last_line]),
-        ("wrong undo", change_series, "_was_opened_for", True, [mistakes.undo_by_last_line]),
+        ("wrong undo", session_changes, "_is_empty_parent", False, [mistakes.undo_by_rows]),
+        ("wrong row", session_runs, "_is_after_pause", True, [mistakes.undo_by_rows]),
+        ("wrong row", shell_loops, "may_be_step", False, [mistakes.undo_by_rows]),
         ("kept too much", compaction, "find_expired_segment_keys", (), [events.busy_day, *[events.idle_days] * 3]),
     ],
 )

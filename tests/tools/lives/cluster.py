@@ -109,6 +109,12 @@ class Cluster:
         self.state = state
         self.timeline.add(state, self.clock.time)
 
+    def open_session(self, server_id: int) -> int:
+        """Return the id of a new session, with a sign as in the logs. As on a real server, later sessions get higher ids."""
+        session = int.from_bytes(bytes([server_id, 1]) + len(self.timeline.periods).to_bytes(6), signed=True)
+        self.commit(Request(session, Op.CREATE_SESSION))
+        return session
+
     def serve_clients(self, random: Random, request_count: int) -> None:
         for _ in range(request_count):
             self.serve(random, draw_requests(random, self.state))

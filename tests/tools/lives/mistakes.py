@@ -1,107 +1,300 @@
-"""A script damages the children of a znode, right after good work. The operator then runs the last line of `history`."""
+"""A person damages znodes while applications work beside them. The operator then runs that person's rows of `history`."""
 
 import re
-from collections.abc import Iterator
+from collections import Counter
+from collections.abc import Sequence
+from itertools import pairwise
 from random import Random
 
-from tests.tools.lives import judge, questions
+from tests.lab.stream import STREAMS_PREFIX
+from tests.tools.lives import judge, questions, rows
+from tests.tools.lives.applications import PARENT, QUEUE, TENANTS, Applications, draw_write
 from tests.tools.lives.clients import close_session, delete_recursively
-from tests.tools.lives.life import Life
+from tests.tools.lives.cluster import CLUSTER_NAME
+from tests.tools.lives.life import Answer, Life
 from tests.tools.lives.oracle import require
+from tests.tools.lives.rows import Change, Row
 from tests.tools.lives.stores import HOUR, MINUTE
-from tests.tools.lives.tree import OPEN_ACL, Op, Request, State, Tree, Write, is_in_subtree
+from tests.tools.lives.tree import Op, Request, State, Tree, Write, is_in_subtree, list_children
 
-PARENT = "/topics"
-CHILDREN = [f"{PARENT}/t{number}" for number in range(5)]
-BYSTANDER = f"{PARENT}/idle"  # no mistake touches it
-LAST_LINE_PATTERN = re.compile(r"To bring (?P<claim>.*): zkboot restore --path (?P<path>\S+) --before (?P<zxid>\w+)")
+CONFIRM = f"--confirm {CLUSTER_NAME}"
+SERVER_IDS = (1, 2, 200)  # the sessions of server 200 have negative ids in the logs
+EXPIRY_SECONDS = 30
+MAX_LOOP_PAUSE_SECONDS = 10
+MIN_LOOP_STEPS = 3
+UNDO_PATTERN = re.compile("to undo this, run `zkboot (.*)`")
 
 
-def undo_by_last_line(life: Life, random: Random) -> None:
+class Mistake:
+    """One person's wrong commands. Each attempt is one session, or a shell loop with a session for each step."""
+
+    def __init__(self, life: Life, random: Random, applications: Applications) -> None:
+        self._life = life
+        self._cluster = life.cluster
+        self._random = random
+        self._applications = applications
+        self._expiries: dict[int, float] = {}  # by session
+        self._folder = random.choice((TENANTS, TENANTS, TENANTS, PARENT, PARENT, QUEUE))
+        self._ops = random.choice(([Op.DELETE], [Op.DELETE], [Op.DELETE], [Op.SET_DATA], [Op.SET_ACL], list(rows.VERBS)))
+        self._uses_multis = random.random() < 0.3
+        self._closes = random.random() < 0.5  # `zkCli.sh` leaves its session to expire
+        self.attempts: list[list[Change]] = []
+
+    def attempt(self) -> None:
+        random, cluster = self._random, self._cluster
+        is_loop, pause = random.random() < 0.5, random.choice((0, 0, 2, 2, 2, 90))
+        servers = random.sample(SERVER_IDS, random.choice((1, 3)))
+        steps = self._draw_steps()
+        interruption = random.choice((None, None, None, self._elect_leader, self._make_backup))
+        session = cluster.open_session(servers[0])
+        if steps and not self.attempts and random.random() < 0.4:
+            self._write_rightly(session, *steps[0])
+            if is_loop and len(self._ops) > 1:  # that write may look like a step of the loop's overwrites
+                self._applications.job_sessions.add(session)
+        wrong: list[State] = []
+        first_zxid = cluster.state.zxid + 1
+        for number, (op, victim) in enumerate(steps):
+            if is_loop:
+                self._leave(session)
+                session = cluster.open_session(random.choice(servers))
+            wrong += self._damage(session, op, victim)
+            self.wait(pause)
+            if interruption and number == len(steps) // 2:
+                interruption()
+        self._leave(session)
+        if changes := [change for change in rows.list_changes(cluster.state, first_zxid) if change.state in wrong]:
+            self.attempts.append(changes)
+        self._life.tell(f"{'a loop' if is_loop else 'a session'} has made the wrong transactions {wrong}")
+
+    def wait(self, seconds: float) -> None:
+        """Let the time pass, in which the applications work and the abandoned sessions expire."""
+        cluster = self._cluster
+        self._applications.work(self._random.choice((0, 1, 1, 2)))
+        end = cluster.clock.time + seconds
+        for session, expiry in list(self._expiries.items()):
+            if expiry <= end:
+                cluster.clock.sleep(max(expiry - cluster.clock.time, 0))
+                cluster.commit(close_session(cluster.state, session))
+                del self._expiries[session]
+        cluster.clock.sleep(max(end - cluster.clock.time, 0))
+
+    def _draw_steps(self) -> list[tuple[Op, str]]:
+        random, tree = self._random, self._cluster.state.tree
+        victims = sorted(list_children(tree, self._folder))
+        if self._ops == [Op.DELETE] and random.random() < 0.3:  # a script deletes each znode by itself
+            victims = sorted((path for path in tree if is_in_subtree(path, self._folder)), reverse=True)
+        elif random.random() < 0.5:
+            victims.append(self._folder)
+        if victims and random.random() < 0.3:  # it is broken off
+            victims = victims[: random.randint(1, len(victims))]
+        return [(random.choice(self._ops), victim) for victim in victims]
+
+    def _write_rightly(self, session: int, op: Op, victim: str) -> None:
+        """Make a right write of the znode that the first wrong write will hit."""
+        tree = self._cluster.state.tree
+        if victim in tree and tree[victim].kind != "ephemeral" and not (op is Op.DELETE and list_children(tree, victim)):
+            self._applications.commit(session, draw_write(self._random, Op.SET_DATA if op is Op.DELETE else op, victim))
+            self._life.counts["right writes before wrong ones"] += 1
+
+    def _damage(self, session: int, op: Op, victim: str) -> list[State]:
+        """Do one step, and return its transactions. A deletion is recursive, and skips what has got a new child meanwhile."""
+        cluster = self._cluster
+        writes = [draw_write(self._random, op, victim)] if victim in cluster.state.tree else []
+        if op is Op.DELETE:
+            writes = [request.writes[0] for request in delete_recursively(cluster.state, session, victim)]
+        if writes and self._uses_multis and op is not Op.SET_ACL:
+            cluster.commit(Request(session, Op.MULTI, writes))
+            return [cluster.state]
+        states = []
+        for write in writes:
+            if states:
+                self._applications.work(self._random.choice((0, 0, 1)))
+            if _is_possible(cluster.state.tree, write):
+                cluster.clock.sleep(0.01)
+                cluster.commit(Request(session, op, [write]))
+                states.append(cluster.state)
+        return states
+
+    def _leave(self, session: int) -> None:
+        if self._closes:
+            self._cluster.commit(close_session(self._cluster.state, session))
+        else:
+            self._expiries[session] = self._cluster.clock.time + EXPIRY_SECONDS
+
+    def _elect_leader(self) -> None:
+        cluster = self._cluster
+        cluster.members.append(cluster.members.pop(0))
+        cluster.members[-1].restart()
+        cluster.epoch += 1
+        self._life.tell(f"an election after {cluster.state}")
+
+    def _make_backup(self) -> None:
+        self._life.type("backup")
+
+
+def _is_possible(tree: Tree, write: Write) -> bool:
+    return write.path in tree and not (write.op is Op.DELETE and list_children(tree, write.path))
+
+
+def undo_by_rows(life: Life, random: Random) -> None:
     cluster = life.cluster
     if not cluster.primary.is_reachable or life.type("backup").error:
         return
-    op = random.choice((Op.DELETE, Op.SET_DATA, Op.SET_ACL))
-    is_loop = random.random() < 0.5
-    victims = CHILDREN[: random.choice((1, 2, 3, 4, 5, 5))]  # with fewer than all, the script is broken off
-    creator = _do_good_work(life, random, op)
-    session = creator if not is_loop and random.random() < 0.5 else None
-    if session:
-        cluster.serve(random, [Request(session, Op.CREATE, [Write(Op.CREATE, f"{PARENT}/n{cluster.state.zxid:x}")])])
-    before = cluster.state
-    pause = random.choice((0, 2, 2, MINUTE))
-    closes = random.random() < 0.5  # `zkCli.sh` leaves its session to expire
-    for step in [[victim] for victim in victims] if is_loop else [victims]:
-        own = session or _open_session(life, random)
-        for victim in step:
-            before_last = cluster.state
-            cluster.serve(random, list(_draw_changes(random, cluster.state, own, op, victim)))
-            life.clock.sleep(pause)
-        if closes:
-            cluster.serve(random, [close_session(cluster.state, own)])
-    life.tell(f"{'a loop' if is_loop else 'a session'} has done {op.name} to {victims} after {before}, with pauses of {pause} s")
+    cleaner = cluster.open_session(1)
+    cluster.serve(random, delete_recursively(cluster.state, cleaner, PARENT))
+    applications = Applications(cluster, random)
+    applications.install()
+    life.clock.sleep(HOUR)
+    start = cluster.state
+    applications.work(random.randrange(4))
+    mistake = Mistake(life, random, applications)
+    for _ in range(random.choice((1, 1, 2))):
+        mistake.attempt()
+        mistake.wait(random.choice((15, 3 * MINUTE)))
+    applications.work(random.randrange(4))
+    mistake.wait(3 * MINUTE)  # only now does the stream show which sessions were no steps of a loop
+    cluster.probe_health()
     cluster.ship()
-    is_clear = len(victims) == 1 or (pause < MINUTE and (len(victims) > 2 or not is_loop))
-    _run_last_line(life, random, before, None if is_clear else before_last)
+    for state, write in rows.list_changes(cluster.state, start.zxid + 1):
+        life.story.append(
+            f"    {state} by {state.unsigned_session:#x}: {write.op.name} {write.path}{'' if write.data else ', no data'}"
+        )
+    answer = life.ask(f"history {PARENT} --below{random.choice(('', ' --since 50m', ' --since 50m'))}")
+    holdings = judge.ask_for_latest(cluster, cluster.primary).holdings
+    # Other questions judge what damage and gaps allow.
+    if mistake.attempts and not answer.error and holdings.can_restore(start) and holdings.can_restore(cluster.state):
+        chosen = _choose_rows(life, answer, mistake.attempts, applications)
+        if random.random() < 0.1:
+            _run_beside_gap(life, random, random.choice(chosen))
+        else:
+            _run_rows(life, random, chosen, applications)
+    applications.stop()
     life.clock.sleep(HOUR)
 
 
-def _open_session(life: Life, random: Random) -> int:
-    session = 2 << 56 | random.getrandbits(40)
-    life.cluster.serve(random, [Request(session, Op.CREATE_SESSION)])
-    return session
+def _choose_rows(life: Life, answer: Answer, attempts: Sequence[list[Change]], applications: Applications) -> list[Row]:
+    """Return the mistake's rows, oldest first. If `history` need not have exact rows, the operator types the commands."""
+    end = life.cluster.state
+    wrong = [change for attempt in attempts for change in attempt]
+    chosen = [row for row in rows.read_rows(life, answer, end) if any(change in wrong for change in row.changes)]
+    selected = [change for row in chosen for change in row.changes]
+    require(len(set(selected)) == len(selected), "wrong row", "two rows have the same change")
+    is_complete = set(wrong) <= set(selected)
+    require(is_complete or "are left out" in answer.text, "wrong row", "no row has the whole mistake")
+    for row in chosen:
+        if good := [change for change in row.changes if change not in wrong]:
+            is_guess = all(state.session in applications.job_sessions for state, _ in good) and _looks_like_loop(row)
+            require(is_guess, "wrong row", f"{row.command} also takes back {good[0].write.path}")
+    if not is_complete or len(selected) > len(wrong):
+        life.counts["typed undos" if is_complete else "hidden rows"] += 1
+        return [_type_row(attempt, end) for attempt in attempts]
+    for attempt in attempts:
+        own = [row for row in chosen if any(change in attempt for change in row.changes)]
+        require(sum(len(row.changes) for row in own) == len(attempt), "wrong row", "a row has two attempts")
+        require(len(own) == 1 or not _is_one_piece(attempt, end, applications), "wrong row", f"one attempt has {len(own)} rows")
+    life.counts["rows of loops"] += sum("shell loop" in row.words for row in chosen)
+    return sorted(chosen, key=lambda row: row.changes[0].state.zxid)
 
 
-def _do_good_work(life: Life, random: Random, op: Op) -> int:
-    """Create the children anew, and let two applications write. Returns the session that has created the children."""
+def _looks_like_loop(row: Row) -> bool:
+    """Whether the row goes through three names below its path, or deletes that path too."""
+    names = {write.path.removeprefix(row.path).lstrip("/").partition("/")[0] for _, write in row.changes}
+    return len(names) >= MIN_LOOP_STEPS or ("" in names and row.changes[0].write.op is Op.DELETE)
+
+
+def _is_one_piece(attempt: Sequence[Change], end: State, applications: Applications) -> bool:
+    """Whether nothing excuses several rows: no pause, no repeated znode, and in a loop nothing but like steps on siblings."""
+    times = [state.time_ms / 1000 for state, _ in attempt]
+    paths = {write.path for _, write in attempt}
+    if any(later - earlier > MAX_LOOP_PAUSE_SECONDS for earlier, later in pairwise(times)) or len(paths) < len(attempt):
+        return False
+    sessions = {state.session for state, _ in attempt}
+    if len(sessions) == 1:
+        return True
+    tenants = {path.split("/")[3] for path in paths if path.startswith(f"{TENANTS}/")}
+    is_regular = len({write.op for _, write in attempt}) == 1 and all(path.startswith(f"{TENANTS}/") for path in paths)
+    return is_regular and len(sessions) == len(tenants) >= MIN_LOOP_STEPS and not applications.job_sessions
+
+
+def _type_row(attempt: Sequence[Change], end: State) -> Row:
+    sessions = ",".join(dict.fromkeys(hex(state.unsigned_session) for state, _ in attempt))
+    first, last = attempt[0].state, attempt[-1].state
+    return rows.make_row(f"restore --path {PARENT} --before {first} --session {sessions} --until {last}", end)
+
+
+def _run_beside_gap(life: Life, random: Random, row: Row) -> None:
+    """Delete the segments with one of the row's transactions, and require that the command then writes nothing."""
+    bucket, lost = life.cluster.primary, random.choice(row.changes).state
+    for key in [key for key in bucket.objects if key.startswith(STREAMS_PREFIX) and key.endswith(".gz")]:
+        if lost in life.oracle.read_segment(bucket.originals.get(key, bucket.objects[key])):
+            life.tell(f"{bucket.name}/{key} is deleted")
+            bucket.delete(key)
+    life.counts["mistakes in gaps"] += 1
+    require(rows.run_command(life, row, CONFIRM).result is None, "wrong undo", f"the stream lacks {lost}, and it goes on")
+
+
+def _run_rows(life: Life, random: Random, chosen: list[Row], applications: Applications) -> None:
+    """Run each row's command: some twice, and some again after their printed undo. Then judge the tree."""
     cluster = life.cluster
-    creator, application = _open_session(life, random), _open_session(life, random)
-    cluster.serve(random, delete_recursively(cluster.state, creator, PARENT))
-    life.clock.sleep(HOUR)
-    paths = [PARENT, BYSTANDER, *CHILDREN, *(f"{child}/leaf" for child in CHILDREN if random.random() < 0.3)]
-    cluster.serve(random, [Request(creator, Op.CREATE, [Write(Op.CREATE, path, random.randbytes(4))]) for path in paths])
-    for path in random.sample(CHILDREN, random.choice((0, 2, 5))):
-        cluster.serve(random, list(_draw_changes(random, cluster.state, creator, Op.SET_DATA, path)))
-    if random.random() < 0.7:  # only the age of its session tells this write from a step of a loop
-        cluster.serve(random, list(_draw_changes(random, cluster.state, application, op, BYSTANDER)))
-    return creator
+    applications.work(random.choice((0, 0, 1)))
+    if random.random() < 0.7:  # otherwise only the live znodes show that work
+        cluster.ship()
+    paths = [write.path for row in chosen for _, write in row.changes]
+    # The order matters only if a znode was damaged twice.
+    for row in random.sample(chosen, len(chosen)) if len(set(paths)) == len(paths) else reversed(chosen):
+        damaged = cluster.state
+        answer = _run_row(life, row)
+        if random.random() < 0.3 and (undo := UNDO_PATTERN.search(answer.text)):
+            cluster.ship()
+            life.counts["undone restores"] += 1
+            error = life.ask(f"{undo[1]} {CONFIRM}").error
+            differences = rows.list_differences(cluster.state.tree, damaged.tree)
+            require(not error and not differences, "wrong undo", f"the undo of the restore leaves {differences}")
+            cluster.ship()
+            _run_row(life, row)
+        restored = cluster.state
+        if random.random() < 0.8:
+            cluster.ship()
+        if random.random() < 0.5:
+            _run_row(life, row)
+            require(cluster.state is restored, "wrong undo", "the second run writes")
+        cluster.ship()
+    life.counts["undone mistakes"] += 1
+    _judge_tree(cluster.state, chosen[0].changes[0].state.zxid, applications)
+    if random.random() < 0.2:  # the restores have rows too
+        question = judge.ask_for_latest(cluster, cluster.primary)
+        questions.history_since(life, question, judge.ask_for_time(question, life.clock.time - 50 * MINUTE), PARENT)
 
 
-def _draw_changes(random: Random, state: State, session: int, op: Op, path: str) -> Iterator[Request]:
-    if op is Op.DELETE:
-        yield from delete_recursively(state, session, path)
-    else:
-        acl = (*OPEN_ACL, (1, "digest", f"user{random.getrandbits(32)}:hash"))
-        yield Request(session, op, [Write(op, path, random.randbytes(8), acl)])
+def _run_row(life: Life, row: Row) -> Answer:
+    answer = rows.run_command(life, row, CONFIRM)
+    # A container that an application has put in the place of a deleted znode makes the command fail after its writes.
+    require(not answer.error or "the server will delete" in answer.text, "wrong undo", "the command fails")
+    return answer
 
 
-def _run_last_line(life: Life, random: Random, before: State, before_last: State | None) -> None:
-    """Require the tree `before` the mistake. Only if the beginning is unclear, the tree `before_last` command will do."""
-    cluster = life.cluster
-    answer = life.ask(f"history {PARENT} --below{random.choice(('', ' --since 30m'))}")
-    latest = judge.ask_for_latest(cluster, cluster.primary)
-    if answer.error or not latest.holdings.can_restore(before) or not latest.holdings.can_restore(cluster.state):
-        return  # other questions judge what damage and gaps allow
-    line = LAST_LINE_PATTERN.fullmatch(answer.text.splitlines()[-1])
-    require(line, "wrong undo", "the last line has no restore")
-    assert line
-    path, zxid = line["path"], int(line["zxid"], 16)
-    point = next(state for state in cluster.state.ancestry() if state.zxid < zxid)
-    questions.plan_path_restore_at(life, latest._replace(expected=point, point=line["zxid"]), path)
-    restored = cluster.state.tree | {name: znode for name, znode in point.tree.items() if is_in_subtree(name, path)}
-    if before_last and "only that one znode" in line["claim"]:
-        life.counts["doubtful mistakes"] += 1
-        require(f"--path {PARENT} --before ZXID" in answer.text, "wrong undo", "no line says how to restore the parent")
-        before = before_last
-    else:
-        life.counts["undone mistakes"] += 1
-    require(not _list_differences(restored, before.tree), "wrong undo", f"the tree differs from that of {before}")
-    if number := re.search(r"\d+", line["claim"]):
-        damaged = _list_differences(cluster.state.tree, before.tree)
-        require(int(number[0]) == len(damaged), "wrong undo", f"the mistake has touched {damaged}")
+def _judge_tree(end: State, first_zxid: int, applications: Applications) -> None:
+    """Require the tree that the applications alone would have made, and a queue that repeats no number."""
+    tree, alone = end.tree, applications.tree_alone
+    deletions = Counter(write.path for _, write in rows.list_changes(end, first_zxid) if write.op is Op.DELETE)
+    # After the mistake, an application has deleted such a parent too. Then it was created empty, or deleted a third time.
+    undecided = {
+        path: alone[path]
+        for path in applications.deleted_paths & alone.keys() & tree.keys()
+        if deletions[path] > (2 if alone[path].data else 1)
+    }
+    differences = rows.list_differences(_select_lasting(tree | undecided, alone), _select_lasting(alone, alone))
+    require(not differences, "wrong undo", f"without the mistake, {differences} would be otherwise")
+    if QUEUE in tree and applications.drawn_numbers:
+        counter = tree[QUEUE].counter
+        require(counter > max(applications.drawn_numbers), "number drawn twice", f"{QUEUE} gives out {counter} again")
 
 
-def _list_differences(tree: Tree, other: Tree) -> list[str]:
-    """Return the paths that only one tree has, or whose data or ACLs differ."""
-    one, two = ({path: (znode.data, znode.acl) for path, znode in each.items()} for each in (tree, other))
-    return sorted(path for path in one.keys() | two.keys() if one.get(path) != two.get(path))
+def _select_lasting(tree: Tree, alone: Tree) -> Tree:
+    """Return the applications' znodes, without ephemeral ones, and without the empty containers that the server may delete."""
+    lasting: Tree = {}
+    for path in sorted((path for path in tree if is_in_subtree(path, PARENT)), reverse=True):
+        kind = alone.get(path, tree[path]).kind
+        if kind == "persistent" or list_children(lasting, path):
+            lasting[path] = tree[path]
+    return lasting

@@ -86,7 +86,7 @@ def draw_plot(seed: int, unscheduled_share: float = 0.25) -> Plot:
         shape = shape._replace(has_scheduled_backups=False)
         for action in random.choices(OPERATOR_EVENTS, k=5):
             steps.insert(random.randrange(len(steps) - 5), Step(action, random.getrandbits(32)))
-    steps += [Step(mistakes.undo_by_last_line, random.getrandbits(32)) for _ in range(MISTAKES_PER_LIFE)]
+    steps += [Step(mistakes.undo_by_rows, random.getrandbits(32)) for _ in range(MISTAKES_PER_LIFE)]
     return Plot(shape, tuple(steps))
 
 

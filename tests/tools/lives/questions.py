@@ -8,7 +8,7 @@ from pathlib import Path
 from random import Random
 
 from tests.lab.stream import STREAMS_PREFIX
-from tests.tools.lives import judge
+from tests.tools.lives import judge, rows
 from tests.tools.lives.judge import Question
 from tests.tools.lives.life import Answer, Life
 from tests.tools.lives.member import list_files
@@ -116,12 +116,13 @@ def _obey_advice_of_history(life: Life, question: Question, answer: Answer, end:
         require(znode and shown.objects[0]["kind"], "useless advice", f"{path} is not there")
         require(shown.objects[0]["zxid"] == hex(named.zxid), "useless advice", f"it does not lead to {named}")
         _judge_shown_znode(shown.objects[0], named, path)
-        if znode and f"restore --path {line['path']} --before {line['zxid']}" in answer.text:
+        if znode and f"restore --path {line['path']} --before {line['zxid']}\n" in answer.text:
             require(znode.kind != "ephemeral", "useless advice", f"no restore brings the ephemeral {path} back")
 
 
 def history_since(life: Life, question: Question, since: Question, top: str) -> Answer:
     """Require that each listed change is true, and that each other change is in a named gap or before the first backup."""
+    question = question._replace(asked_at=life.clock.time + 1)  # the commands of an earlier answer may have taken their time
     answer = life.ask(f"history {top} --below{since.flags('--since')}")
     if judge.is_rightly_refused(life, question, answer):
         return answer
@@ -142,6 +143,9 @@ def history_since(life: Life, question: Question, since: Question, top: str) -> 
             require(not is_readable, "needless gap", f"history omits {min(omitted)}")
     require(not unexplained, "wrong history", f"{sorted(unexplained)[:1]} is not in the past of {end}")
     _obey_advice_of_history(life, question, answer, end)
+    for row in rows.read_rows(life, answer, end):
+        if rows.run_command(life, row, "--dry-run").error:
+            require(question.bucket.damage_read or not question.bucket.is_reachable, "useless advice", f"{row.command} fails")
     return answer
 
 

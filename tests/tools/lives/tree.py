@@ -100,6 +100,15 @@ class State:
     def __repr__(self) -> str:
         return hex(self.zxid)
 
+    @property
+    def session(self) -> int:
+        return int(HEADER.unpack_from(self.payload)[0])
+
+    @property
+    def unsigned_session(self) -> int:
+        """The session's id as commands print it."""
+        return self.session % (1 << 64)
+
     def has_data_of(self, other: "State") -> bool:
         """Whether only sessions and refused requests lie between the two states."""
         return self.tree is other.tree
