@@ -260,7 +260,7 @@ def _run_rows(life: Life, random: Random, chosen: list[Row], applications: Appli
             require(cluster.state is restored, "wrong undo", "the second run writes")
         cluster.ship()
     life.counts["undone mistakes"] += 1
-    _judge_tree(cluster.state, chosen[0].changes[0].state.zxid, applications)
+    _judge_tree(cluster.state, chosen, applications)
     if random.random() < 0.2:  # the restores have rows too
         question = judge.ask_for_latest(cluster, cluster.primary)
         questions.history_since(life, question, judge.ask_for_time(question, life.clock.time - 50 * MINUTE), PARENT)
@@ -273,16 +273,21 @@ def _run_row(life: Life, row: Row) -> Answer:
     return answer
 
 
-def _judge_tree(end: State, first_zxid: int, applications: Applications) -> None:
+def _judge_tree(end: State, chosen: list[Row], applications: Applications) -> None:
     """Require the tree that the applications alone would have made, and a queue that repeats no number."""
     tree, alone = end.tree, applications.tree_alone
-    deletions = Counter(write.path for _, write in rows.list_changes(end, first_zxid) if write.op is Op.DELETE)
+    writes = [write for _, write in rows.list_changes(end, chosen[0].changes[0].state.zxid)]
+    deletions = Counter(write.path for write in writes if write.op is Op.DELETE)
     # After the mistake, an application has deleted such a parent too. Then it was created empty, or deleted a third time.
     undecided = {
         path: alone[path]
         for path in applications.deleted_paths & alone.keys() & tree.keys()
         if deletions[path] > (2 if alone[path].data else 1)
     }
+    # An emptied container that an application has created again stays empty, if it lies above the path of a row.
+    for path in {write.path for write in writes if write.op is Op.DELETE_CONTAINER} & alone.keys() & tree.keys():
+        if not tree[path].data and any(row.path.startswith(f"{path}/") for row in chosen):
+            undecided[path] = alone[path]
     differences = rows.list_differences(_select_lasting(tree | undecided, alone), _select_lasting(alone, alone))
     require(not differences, "wrong undo", f"without the mistake, {differences} would be otherwise")
     if QUEUE in tree and applications.drawn_numbers:
