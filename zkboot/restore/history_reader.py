@@ -15,17 +15,15 @@ from zkboot.restore import history_undos, past_znodes, shell_loops, stream_cover
 from zkboot.restore.history_undos import RecursiveDelete, Undo, ZnodeVersion
 from zkboot.restore.session_lives import SessionLives
 from zkboot.restore.session_runs import MAX_PAUSE_SECONDS, cut_into_runs
-from zkboot.restore.stream_coverage import StreamCoverage, StreamGap
+from zkboot.restore.stream_coverage import StreamGap
 from zkboot.restore.subtree_diff import is_in_any_subtree
 from zkboot.restore.subtree_restore import PROTECTED_PATHS
 from zkboot.restore.znode_events import ZnodeEvent, infer_events_from_stat, make_events
 from zkboot.stream import search
 from zkboot.stream.point_in_time import LATEST, RestoreChain, RestorePoint
-from zkboot.zookeeper.data.session_reset import EPOCHS_PER_GENERATION
 from zkboot.zookeeper.file_formats.log_blocks import LogBlock
 from zkboot.zookeeper.file_formats.transactions import decode_effect, decode_header
 from zkboot.zookeeper.file_formats.znode_tree import Subtree, SubtreeDepth, Znode
-from zkboot.zxids import epoch_of
 
 # If the descendants are not listed, their deletions are searched for in this time before each deletion of the znode.
 SEARCH_SECONDS = 7200.0
@@ -133,7 +131,7 @@ def _read_history(
         recursive_delete=last_deletion[1][:2] if last_deletion and last_deletion[1].descendant_count else None,
     )
     return history._replace(
-        unreachable_versions=frozenset(_find_unreachable_versions(repository, cluster_id, history, covered)),
+        unreachable_versions=frozenset(_find_unreachable_versions(repository, cluster_id, history)),
         ephemeral_versions=frozenset(
             version
             for version in _list_versions_without_session(history)
@@ -218,35 +216,36 @@ def _list_versions_without_session(history: ZnodeHistory) -> list[ZnodeVersion]:
     return [version for version in history.former_versions if version not in streamed]
 
 
-def _find_unreachable_versions(
-    repository: BackupRepository, cluster_id: str, history: ZnodeHistory, covered: StreamCoverage
-) -> Iterator[ZnodeVersion]:
-    """Each search lists the bucket. So one search answers for all rows between the same gaps and backups of a generation."""
-    can_reach = partial(_can_reach, repository, cluster_id, history)
-    borders = sorted([*(gap.last_zxid for gap in covered.gaps), *(backup.last for backup in covered.backups_of_gaps)])
-    answers: dict[tuple[int, int], bool] = {}
+def _find_unreachable_versions(repository: BackupRepository, cluster_id: str, history: ZnodeHistory) -> Iterator[ZnodeVersion]:
+    """Each search lists the bucket. So one search also answers for the older rows that the same stream leads to."""
+    find_chain = partial(_find_exact_chain, repository, cluster_id, history)
+    is_unbroken = not history.gaps and history.chain.manifest.generation == history.chain.generation
+    chain = None
     for version in (undo.version for undo in reversed(history.undos) if undo.selection):
-        key = epoch_of(version.before_zxid) // EPOCHS_PER_GENERATION, bisect_left(borders, version.before_zxid)
-        if key not in answers:
-            answers[key] = can_reach(version.before_zxid)
-        if not answers[key]:
+        # A later generation's stream may have old logs, which the search for an older row does not use.
+        is_passed = chain and chain.generation == chain.manifest.generation and chain.manifest.last < version.before_zxid
+        if not (chain and (is_unbroken or is_passed)):
+            chain = find_chain(version.before_zxid)
+        if chain is None:
             yield version
-    yield from (version for version in _list_versions_without_session(history) if not can_reach(version.before_zxid))
+    yield from (version for version in _list_versions_without_session(history) if not find_chain(version.before_zxid))
 
 
-def _can_reach(repository: BackupRepository, cluster_id: str, history: ZnodeHistory, before_zxid: int) -> bool:
-    """Whether `show` and `restore --path` get this history's data as it was right before that transaction.
+def _find_exact_chain(
+    repository: BackupRepository, cluster_id: str, history: ZnodeHistory, before_zxid: int
+) -> RestoreChain | None:
+    """Return the chain by which `show` and `restore --path` get this history's data as it was right before that transaction.
 
     If a gap is in the way, these commands take older data instead. A zxid may also occur in data that an import has replaced.
     """
     try:
         chain = search.find_restore_chain(repository, RestorePoint(hex(before_zxid), zxid=before_zxid), cluster_id)
     except (search.NoBackupBeforeRestorePoint, UnreadableObject):
-        return False
+        return None
     # Only the stream shows which transaction the first one of an epoch follows.
     is_streamed = any(span.after_zxid < before_zxid <= span.last_zxid for span in history.chain.spans)
     is_exact = chain.last_zxid == before_zxid - 1 or (is_streamed and not chain.gap_reason)
-    return is_exact and chain.entry.name not in history.unrelated_backup_names
+    return chain if is_exact and chain.entry.name not in history.unrelated_backup_names else None
 
 
 def _read_backup_or_advise(
