@@ -85,6 +85,8 @@ class HintRewriter(NamedTuple):
             fields = json.loads(line)
         except ValueError:  # Run Command has cut the line off
             return line
+        if isinstance(conflicts := fields.get("conflicts"), dict):  # each znode has the advice how to overwrite it
+            fields["conflicts"] = {path: self.rewrite_text(str(advice), origin_instance) for path, advice in conflicts.items()}
         return json.dumps(
             fields
             | {

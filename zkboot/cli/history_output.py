@@ -74,7 +74,8 @@ def format_history(history: ZnodeHistory, below: bool, hints: HintRewriter = NO_
         audit = "With the audit log on (docs/audit.md#who-changed-a-znode)"
         logs = hints.rewrite_text("`zkboot logs --all`")
         lines.append(f"{audit}, `session=` and a session's id in {logs} has the user and address.")
-    return "\n".join([*lines, *_suggest_descendants(history, hints), *history_rows.format_rows(history, hints)])
+    rows = list(history_rows.format_rows(history, hints))
+    return "\n".join([*lines, *rows[:-1], *_suggest_descendants(history, hints), *rows[-1:]])
 
 
 def _suggest_descendants(history: ZnodeHistory, hints: HintRewriter) -> Iterator[str]:
@@ -83,7 +84,7 @@ def _suggest_descendants(history: ZnodeHistory, hints: HintRewriter) -> Iterator
     if history.unlisted_change_zxid > last_deletion_zxid:
         since = f" --since {quote_for_shell(history.since.text)}" if history.since.text else ""
         listing = hints.rewrite_text(f"zkboot history {quote_for_shell(history.path)} --below") + since
-        yield f"Znodes below it may have changed too, and are not listed here. To see them: {listing}"
+        yield f"Znodes below it may have changed too, and no command here takes that back. First see: {listing}"
 
 
 def _suggest_unrelated_backup(history: ZnodeHistory, hints: HintRewriter) -> Iterator[str]:

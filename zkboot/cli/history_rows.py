@@ -67,7 +67,7 @@ def _describe_writer(undo: Undo) -> str:
 
 def _suggest_undo(history: ZnodeHistory, undo: Undo, hints: HintRewriter, is_only_row: bool) -> Iterator[str]:
     if undo.left_out_count:
-        yield f"This is a busy writer. Some of its rows are left out ({undo.left_out_count:,})."
+        yield f"This is a busy writer. Some of its rows are left out ({undo.left_out_count:,}). For these, see {CHOICE_PAGE}"
     if undo.may_begin_earlier:
         yield "It may have begun earlier, before --since or in a gap. This row has only the changes that are listed."
     if undo.selection is None or undo.version in history.unreachable_versions:

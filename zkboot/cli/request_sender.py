@@ -110,7 +110,7 @@ def _refuse_if_sessions_are_unknown(options: Namespace, instance_id: str, answer
 
     This machine has parsed the same command line, so only an older parser refuses it.
     """
-    is_unparsed = answer.exit_code == UsageError.exit_code and "see zkboot restore --help" in answer.errors
+    is_unparsed = answer.exit_code == UsageError.exit_code and "restore --help" in answer.errors
     if is_unparsed and getattr(options, "session", None):
         raise MemberTooOld(
             f"{instance_id} has a zkboot older than 0.20.0, which does not know --session: nothing was done",

@@ -73,7 +73,7 @@ class _RunsByWriter:
 def list_undos(runs: Iterable[Run], lives: SessionLives) -> list[Undo]:
     """Return a row for each run and for each shell loop, oldest first. Of a busy writer, only a few rows are returned.
 
-    A writer is a session, or else all the sessions that have each written nothing but the same znode, as a periodic job does.
+    A writer is a session, or else all the sessions that have each written nothing but the same znodes, as a periodic job does.
     """
     by_session = _RunsByWriter()
     for run in runs:
@@ -86,13 +86,10 @@ def list_undos(runs: Iterable[Run], lives: SessionLives) -> list[Undo]:
             rows += [(run, by_session.left_out_counts[session]) for run in kept]
         else:
             (steps if shell_loops.may_be_step(kept[0], lives) else only_runs).append(kept[0])
-    by_znode = _RunsByWriter()
+    by_znodes = _RunsByWriter()
     for run in sorted([*only_runs, *shell_loops.join_loops(steps, lives)], key=lambda run: run.first.zxid):
-        if len(run.actions) == 1 and not run.first.command:
-            by_znode.add((run.first.path, run.first.action), run)
-        else:
-            rows.append((run, 0))
-    rows += [(run, by_znode.left_out_counts[writer]) for writer, kept in by_znode.kept.items() for run in kept]
+        by_znodes.add((frozenset(run.actions.items()), run.first.command), run)
+    rows += [(run, by_znodes.left_out_counts[writer]) for writer, kept in by_znodes.kept.items() for run in kept]
     writers = sorted(by_session.kept.values(), key=_get_unsigned_session)
     undos = []
     for run, left_out_count in sorted(rows, key=lambda row: row[0].first.zxid):

@@ -17,7 +17,7 @@ from zkboot.restore.session_selection import SessionRange, SessionSelection
 from zkboot.restore.subtree_diff import ZnodesByPath, is_in_any_subtree, list_ancestors, remove_create_permission
 from zkboot.restore.znode_events import name_action
 from zkboot.zookeeper.file_formats.transactions import DELETE_CONTAINER, TransactionHeader, ZnodeChange
-from zkboot.zookeeper.file_formats.znode_tree import Znode, parent_path
+from zkboot.zookeeper.file_formats.znode_tree import OPEN_ACL, Znode, parent_path
 
 
 class Conflict(NamedTuple):
@@ -26,7 +26,8 @@ class Conflict(NamedTuple):
     path: str
     later_change: str  # such as "deleted"
     before_zxid: int  # the selected change that is not taken back; 0 if that change has created the znode
-    is_parent: bool  # whether the znode has ever had children
+    takes_more: bool  # whether a command for the whole znode would also change children, or its other half: data or ACLs
+    own_zxid: int = 0  # if the last writer is a selected session: the last later change of these sessions
 
 
 class UndoTarget(NamedTuple):
@@ -61,6 +62,8 @@ class SessionChanges:
         self._emptied_paths: set[str] = set()  # those of them that the server has deleted
         # The parents that may come back, as anybody has last deleted them, but without the selected writes.
         self._deleted_parents: dict[str, Znode] = {}
+        self._written_again: set[str] = set()  # the znodes that a selected session has written last, after `until_zxid`
+        self._last_own_zxid = 0  # the last of these writes
         self.restore_sessions: set[int] = set()  # the sessions of `zkboot restore`
         self.used_ranges: set[SessionRange] = set()
         self.ephemerals: dict[str, Znode] = {}  # the other sessions' ephemeral znodes that were changed, as they were found
@@ -105,6 +108,15 @@ class SessionChanges:
                     writes[path] = _after_other_write(write, old, new, has_expired)
         if new is None and (selected_by or is_emptied):
             self._note_selected_deletion(path)
+        elif not selected_by and (path in self._data or path in self._acls):
+            self._note_later_writer(header, action, path)
+
+    def _note_later_writer(self, header: TransactionHeader, action: str, path: str) -> None:
+        if self._selection.find_range(header.session, action, zxid=0):
+            self._written_again.add(path)
+            self._last_own_zxid = header.zxid
+        else:
+            self._written_again.discard(path)
 
     def _find_selecting_range(self, header: TransactionHeader, action: str, path: str, znode: Znode) -> SessionRange | None:
         found = self._selection.find_range(header.session, action, header.zxid)
@@ -146,10 +158,11 @@ class SessionChanges:
         conflicts: dict[str, Conflict] = {}
         for path in sorted(self._data.keys() | self._acls.keys()):
             data, acls, now = self._data.get(path), self._acls.get(path), live.get(path)
-            overtaken = [
-                write for write in (data, acls) if write and (write.is_overtaken or (write.is_deleted_again and not now))
-            ]
             found = _combine(data and data.found, acls and acls.found, now)
+            if found and now and data and acls and data.empty_parent and _is_leaf_with_own_acls(now, found):
+                data, acls = data._replace(is_overtaken=True), acls._replace(is_overtaken=True)
+            writes = [write for write in (data, acls) if write]
+            overtaken = [write for write in writes if write.is_overtaken or (write.is_deleted_again and not now)]
             if found is None:
                 if now and overtaken:
                     conflicts[path] = Conflict(path, "changed", 0, bool(now.stat.children_ever_created))
@@ -165,9 +178,9 @@ class SessionChanges:
             else:
                 znodes[path], later_change = _keep_later_writes(found, now, data, acls)
             if later_change:
-                is_parent = any(znode and znode.stat.children_ever_created for znode in (found, now))
-                first_zxid = min(write.first_zxid for write in overtaken or filter(None, (data, acls)))
-                conflicts[path] = Conflict(path, later_change, first_zxid, is_parent)
+                first = min(overtaken or writes, key=lambda write: write.first_zxid)
+                own_zxid = self._last_own_zxid if path in self._written_again else 0
+                conflicts[path] = Conflict(path, later_change, first.first_zxid, _takes_more(first.found, found, now), own_zxid)
         for path in list(list_ancestors(znodes)):
             if path in znodes:
                 continue
@@ -197,6 +210,19 @@ def _after_other_write(write: _Write, old: Znode | None, new: Znode | None, has_
 def _is_empty_parent(znode: Znode | None) -> bool:
     """Whether the znode is as a client creates a missing parent: without data, and never written."""
     return znode is not None and not (znode.data or znode.stat.version or znode.stat.aversion) and znode.kind != "ephemeral"
+
+
+def _is_leaf_with_own_acls(now: Znode, found: Znode) -> bool:
+    """Whether an empty znode was not created as a parent, but to have these ACLs."""
+    is_parent = now.stat.children_ever_created or found.stat.children_ever_created
+    return not is_parent and set(now.acl) not in (set(found.acl), set(OPEN_ACL))
+
+
+def _takes_more(version: Znode | None, found: Znode, now: Znode | None) -> bool:
+    """Whether a restore of the whole subtree to that `version` would lead to anything but the znode that was `found`."""
+    if version is None or any(znode and znode.stat.children_ever_created for znode in (found, now)):
+        return True
+    return version.data_or_none != found.data_or_none or set(version.acl) != set(found.acl)
 
 
 def _is_as_left(write: _Write, znode: Znode | None, compares_data: bool) -> bool:

@@ -36,6 +36,7 @@ class Run:
     actions: dict[str, str] = field(default_factory=dict)  # by path
     later_sessions: tuple[int, ...] = ()  # those of a shell loop's further steps
     turn: _Turn | None = None
+    follows_other_writes: bool = False  # whether its session has made changes that begin no run, such as creations
 
     @property
     def session(self) -> int:
@@ -61,6 +62,7 @@ def cut_into_runs(
 ) -> Iterator[Run]:
     """Yield the runs of the clients' requests among the `events`, each as soon as it has ended."""
     open_runs: dict[int | None, Run] = {}
+    other_writers = set()
     for zxid, group in groupby((event for event in events if event.is_request), attrgetter("zxid")):
         transaction = list(group)
         first, stretch = transaction[0], find_stretch(zxid)
@@ -78,7 +80,11 @@ def cut_into_runs(
             continue
         actions = _add_actions({}, transaction)
         if any((event.command or actions[event.path] != "created") and may_begin_run(event) for event in transaction):
-            open_runs[first.session] = Run(first, transaction[-1], stretch, actions)
+            open_runs[first.session] = Run(
+                first, transaction[-1], stretch, actions, follows_other_writes=first.session in other_writers
+            )
+        else:
+            other_writers.add(first.session)
     yield from open_runs.values()
 
 

@@ -147,7 +147,10 @@ def _require_selected_changes(
 
 def _make_gap_error(request: UndoRequest, chain: RestoreChain, reason: str) -> Exception:
     problem = f"it is unknown what the sessions have changed, because {reason}: nothing was done"
-    listing = f"`{format_history_command(request.path)} --below` has the commands for the changes that are known"
+    listing = (
+        f"`{format_history_command(request.path)} --below` has the commands for the changes that are known. For the others, see"
+        " docs/backup-and-recovery.md#move-a-subtree-back-in-time"
+    )
     if _find_newest_zxid(chain) <= chain.last_zxid or search.may_gap_still_be_filled(chain):
         return UnknownFact(problem, f"run the command again in a minute. If that does not help, {listing}")
     return CommandRefused(problem, listing)

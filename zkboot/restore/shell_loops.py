@@ -28,7 +28,8 @@ MAX_EXPIRY_SECONDS = 120.0
 def may_be_step(run: Run, lives: SessionLives) -> bool:
     opened_at = lives.get_life(run.session).opened_at
     is_new_session = opened_at is not None and run.first.timestamp - opened_at <= MAX_STEP_SECONDS
-    return is_new_session and not run.first.command and set(run.actions.values()) == {run.first.action}
+    has_one_action = not run.follows_other_writes and set(run.actions.values()) == {run.first.action}
+    return is_new_session and has_one_action and not run.first.command
 
 
 def join_loops(steps: Sequence[Run], lives: SessionLives) -> Iterator[Run]:

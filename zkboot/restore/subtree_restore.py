@@ -340,7 +340,7 @@ def format_comparison(comparison: SubtreeComparison) -> str:
         reason = "they have children that stay" if comparison.delete_newer else "--delete-newer deletes them"
         counts += f"; {len(plan.kept_paths)} came later and stay ({reason})"
     if comparison.conflicts:
-        counts += f"; {len(comparison.conflicts)} stay as others have left them"
+        counts += f"; {len(comparison.conflicts)} stay, because they were written again"
     if comparison.stream_warning:
         lines.append(f"WARNING: {comparison.stream_warning}.")
     if expiring := next((change for change in comparison.kind_changes if change.may_expire), None):
@@ -354,12 +354,15 @@ def format_comparison(comparison: SubtreeComparison) -> str:
 
 
 def advise_on_conflict(conflict: Conflict) -> str:
-    """Return how to overwrite the later change too. A restore of a parent would take back the writes below it as well."""
+    """Return how to overwrite the later change too, without a loss of other work that the sentence does not name."""
     path = quote_for_shell(conflict.path)
+    if conflict.own_zxid:
+        return f"the same session did that; to take back its later changes too, repeat this with --until {conflict.own_zxid:#x}"
     if not conflict.before_zxid:
-        return f"to delete it anyway, run `zkboot delete {path}`"
-    if conflict.is_parent:
-        return f"to overwrite it, let your client write what `zkboot show {path} --before {conflict.before_zxid:#x}` shows"
+        return f"to delete it anyway{', with all its children' * conflict.takes_more}, run `zkboot delete {path}`"
+    if conflict.takes_more:
+        show = f"zkboot show {path} --before {conflict.before_zxid:#x}"
+        return f"to overwrite it, read the former version with `{show}`, and write it with your own client"
     return f"to overwrite it, run `{format_restore_command(conflict.path, conflict.before_zxid)}`"
 
 
@@ -401,7 +404,7 @@ def describe_result(comparison: SubtreeComparison) -> str:
     when = _describe_target(comparison)
     missing = ["the kinds or ACLs that the plan names"] if comparison.kind_changes or comparison.kept_acl_paths else []
     if comparison.conflicts:
-        missing.append(f"the znodes that others have changed since, which the plan names ({len(comparison.conflicts):,})")
+        missing.append(f"the znodes that were written again since, which the plan names ({len(comparison.conflicts):,})")
     if comparison.missing_ephemerals:
         missing.append(
             f"the ephemeral znodes that the plan names ({len(comparison.missing_ephemerals):,}): restart their clients"

@@ -20,6 +20,7 @@ from tests.lab.settings import SMALL_JVM_FLAGS
 from tests.lab.stream import STREAMS_PREFIX, MemoryBucket, back_up_data_dir, make_repository, read_log_entries, upload_segments
 from zkboot.backup import progress
 from zkboot.backup.store import ObjectListing
+from zkboot.cli.command_hints import HintRewriter
 from zkboot.cli.history_output import format_history
 from zkboot.cli.parser import parse_command_line
 from zkboot.errors import EndedBySignal, UnknownFact, UsageError, ZkbootError
@@ -225,6 +226,43 @@ def test_a_container_that_an_application_has_emptied_stays_deleted(scene: Scene)
     wait_for("the server deletes the container", lambda: not scene.app.exists(f"{scene.top}/box"))
     comparison = scene.compare()
     assert comparison.plan.is_empty and [conflict.later_change for conflict in comparison.conflicts] == ["deleted"]
+
+
+def test_no_advice_overwrites_work_that_it_does_not_name(scene: Scene) -> None:
+    top, app, person = scene.top, scene.app, scene.person
+    scene.create("acls", "data")
+    person.set_acls(f"{top}/acls", OTHER_ACL)
+    person.set(f"{top}/data", b"wrong")
+    person.create(f"{top}/created")
+    for name in ("acls", "data", "created"):
+        app.set_acls(f"{top}/{name}", THIRD_ACL)
+        app.set(f"{top}/{name}", b"good")
+    scene.create("created/child")
+    comparison = scene.compare(f"{scene.list_commands()[0]} --delete-newer")
+    printed = HintRewriter("orders").rewrite_output(subtree_restore.format_comparison_json(comparison), "")
+    acls, created, data = json.loads(printed)["conflicts"].values()
+    assert all(re.search(r"`zkboot show \S+ --before \w+ --cluster orders`", advice) for advice in (acls, data))
+    assert "with all its children" in created
+
+
+def test_znodes_that_the_same_session_has_created_again_get_the_flag_that_takes_that_back(scene: Scene) -> None:
+    scene.create("x", "x/a", "x/b")
+    before = scene.read()
+    scene.person.delete(f"{scene.top}/x", recursive=True)
+    for name in ("x", "x/a"):
+        scene.person.create(f"{scene.top}/{name}", b"wrong")
+    (command,) = scene.list_commands()
+    (flag,) = set(re.findall(r"the same session did that.* (--until \w+)", format_comparison(scene.run(command))))
+    assert "is back" in describe_result(scene.run(f"{command} {flag}")) and scene.read() == before
+
+
+@pytest.mark.parametrize(("acl", "data"), [(OPEN_ACL_UNSAFE, b"old"), (OTHER_ACL, b"")], ids=["open", "with its own ACLs"])
+def test_an_empty_leaf_is_somebody_elses_work_if_it_has_its_own_acls(scene: Scene, acl: list[Any], data: bytes) -> None:
+    scene.create("a")
+    scene.person.delete(f"{scene.top}/a")
+    scene.app.create(f"{scene.top}/a", acl=acl)
+    assert bool(scene.run().conflicts) is not bool(data)
+    assert scene.read() == {"a": data} and scene.app.get_acls(f"{scene.top}/a")[0] == acl
 
 
 def test_data_and_acls_count_apart(scene: Scene) -> None:

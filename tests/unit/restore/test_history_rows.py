@@ -278,6 +278,19 @@ def test_busy_applications_leave_the_row_of_a_person_at_the_end(tmp_path: Path) 
     assert sum("left out (46)" in line for line in lines) == 20 * 4 and asks_to_choose(lines)
 
 
+def test_a_periodic_job_that_writes_two_znodes_is_a_busy_writer(tmp_path: Path) -> None:
+    mistake = job(SCRIPT, delete(CHILDREN[0]))
+    logged = [*mistake, *loop(*[[overwrite(CHILDREN[1]), overwrite(CHILDREN[2])]] * 100)]
+    taken_back = list_taken_back(read_lines(tmp_path, logged), logged)
+    assert len(taken_back) == 5 and taken_back[-1] == writes_of(mistake)
+
+
+def test_jobs_that_delete_their_own_markers_are_no_loop(tmp_path: Path) -> None:
+    steps = [[create(f"/topics/running{number}"), delete(f"/topics/running{number}")] for number in range(4)]
+    logged = loop(*steps[:2], [delete(CHILDREN[0])], *steps[2:])
+    assert by(102, delete(CHILDREN[0])) in list_taken_back(read_lines(tmp_path, logged), logged)
+
+
 def test_the_largest_row_of_a_busy_session_is_shown(tmp_path: Path) -> None:
     mistake = list(map(delete, CHILDREN))
     logged = [*mistake, *SECOND * 90, *[overwrite("/topics/idle")] * 10]
@@ -374,4 +387,4 @@ def test_changes_of_children_are_named_without_below(
     tmp_path: Path, own: list[Transaction], other: Transaction, is_named: bool
 ) -> None:
     lines = read_lines(tmp_path, [other, *own], below=False, since=RestorePoint("2h ago", timestamp=jute.START_TIME + 8))
-    assert any(line.endswith("zkboot history /topics --below --since '2h ago'") for line in lines) is is_named
+    assert any(line.endswith("zkboot history /topics --below --since '2h ago'") for line in lines[-2:]) is is_named
