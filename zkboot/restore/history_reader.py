@@ -220,15 +220,21 @@ def _find_unreachable_versions(repository: BackupRepository, cluster_id: str, hi
     """Each search lists the bucket. So one search also answers for the older rows that the same stream leads to."""
     find_chain = partial(_find_exact_chain, repository, cluster_id, history)
     is_unbroken = not history.gaps and history.chain.manifest.generation == history.chain.generation
-    chain = None
+    reachable_after = inf  # each later row is reachable
     for version in (undo.version for undo in reversed(history.undos) if undo.selection):
-        # A later generation's stream may have old logs, which the search for an older row does not use.
-        is_passed = chain and chain.generation == chain.manifest.generation and chain.manifest.last < version.before_zxid
-        if not (chain and (is_unbroken or is_passed)):
-            chain = find_chain(version.before_zxid)
-        if chain is None:
+        if version.before_zxid > reachable_after:
+            continue
+        if (chain := find_chain(version.before_zxid)) is None:
             yield version
+        elif not _may_use_old_logs(chain):
+            reachable_after = 0 if is_unbroken else chain.manifest.last
     yield from (version for version in _list_versions_without_session(history) if not find_chain(version.before_zxid))
+
+
+def _may_use_old_logs(chain: RestoreChain) -> bool:
+    """A later generation's stream may have logs of the backup's generation, which the search for an older row does not use."""
+    later_segments = (segment for segment in chain.stream.segments if segment.generation > chain.manifest.generation)
+    return any(segment.after_zxid < chain.last_zxid for segment in later_segments)
 
 
 def _find_exact_chain(

@@ -159,7 +159,7 @@ class SessionChanges:
         for path in sorted(self._data.keys() | self._acls.keys()):
             data, acls, now = self._data.get(path), self._acls.get(path), live.get(path)
             found = _combine(data and data.found, acls and acls.found, now)
-            if found and now and data and acls and data.empty_parent and _is_leaf_with_own_acls(now, found):
+            if found and now and data and acls and _is_leaf_with_own_acls(data.empty_parent, found, now):
                 data, acls = data._replace(is_overtaken=True), acls._replace(is_overtaken=True)
             writes = [write for write in (data, acls) if write]
             overtaken = [write for write in writes if write.is_overtaken or (write.is_deleted_again and not now)]
@@ -212,10 +212,10 @@ def _is_empty_parent(znode: Znode | None) -> bool:
     return znode is not None and not (znode.data or znode.stat.version or znode.stat.aversion) and znode.kind != "ephemeral"
 
 
-def _is_leaf_with_own_acls(now: Znode, found: Znode) -> bool:
-    """Whether an empty znode was not created as a parent, but to have these ACLs."""
+def _is_leaf_with_own_acls(created: Znode | None, found: Znode, now: Znode) -> bool:
+    """Whether an empty znode was not created as a parent, but to have its ACLs."""
     is_parent = now.stat.children_ever_created or found.stat.children_ever_created
-    return not is_parent and set(now.acl) not in (set(found.acl), set(OPEN_ACL))
+    return created is not None and not is_parent and set(created.acl) not in (set(found.acl), set(OPEN_ACL))
 
 
 def _takes_more(version: Znode | None, found: Znode, now: Znode | None) -> bool:
@@ -226,7 +226,8 @@ def _takes_more(version: Znode | None, found: Znode, now: Znode | None) -> bool:
 
 
 def _is_as_left(write: _Write, znode: Znode | None, compares_data: bool) -> bool:
-    if znode is None or (write.left is None and _is_empty_parent(znode)):
+    # An empty parent that a restore brings back may have the ACLs that a client had set in the meantime.
+    if znode is None or (write.left is None and _is_empty_parent(znode) and (compares_data or not write.is_overtaken)):
         return write.left is None
     left = write.left or write.empty_parent
     return left is not None and (znode.data_or_none == left.data_or_none if compares_data else set(znode.acl) == set(left.acl))

@@ -19,6 +19,7 @@ from zkboot.restore.subtree_caveats import UPLOAD_WAIT_SECONDS, MissingEphemeral
 from zkboot.restore.subtree_diff import ZnodesByPath
 from zkboot.restore.subtree_restore import PROTECTED_PATHS, LiveEnsemble, SubtreeComparison, format_history_command
 from zkboot.stream import search
+from zkboot.stream.lineage_markers import find_kept_zxids
 from zkboot.stream.point_in_time import RestoreChain, RestorePoint
 
 UPLOAD_POLL_SECONDS = 0.5
@@ -55,6 +56,7 @@ def compare_with_found_znodes(
         top = subtree_restore.find_highest_missing_ancestor(session, path)
         live_subtree.commit_empty_transactions(session, 1)  # an idle ensemble would upload its last sessions only a minute later
         live_zxid = session.client.last_zxid
+        identity = session.read_identity()
     listings = _list_until_uploaded(repository, cluster_id, request.before, live_zxid)
     for chain in listings:
         if not chain.gap_reason:
@@ -65,6 +67,8 @@ def compare_with_found_znodes(
     if chain.gap_reason:
         raise _make_gap_error(request, chain, chain.gap_reason)
     changes, streamed, end = _replay(repository, chain, listings, top, request)
+    if identity:
+        _refuse_discarded_changes(request, end, identity.generation)
     _require_selected_changes(request, chain, changes, end, live_zxid)
     with ensemble.open_session() as session:
         session.await_result(session.client.sync_async("/"))
@@ -121,6 +125,17 @@ def _replay(
                 tree.apply_transaction(record, "the stream", changes.observe)
             end = end._replace(last_zxid=block.last_zxid)
     return _Replay(changes, {path: tree.znodes[path] for path in changes.paths if path in tree.znodes}, end)
+
+
+def _refuse_discarded_changes(request: UndoRequest, end: RestoreChain, live_generation: int) -> None:
+    """Refuse if the stream has led into a past that the ensemble has left, and the last selected change is part of that past."""
+    kept_zxids = find_kept_zxids(live_generation, end.stream.metadata.lineage_markers)
+    zxids = (end.last_zxid, min(request.selection.until_zxid or end.last_zxid, end.last_zxid))
+    if all((generation := end.stream.find_generation(zxid)) and zxid > kept_zxids.get(generation, 0) for zxid in zxids):
+        raise CommandRefused(
+            f"the ensemble no longer has transaction {zxids[1]:#x}, because the whole tree was restored since: nothing was done",
+            f"`{format_history_command(request.path)} --below` shows the changes that it has",
+        )
 
 
 def _require_selected_changes(

@@ -50,6 +50,12 @@ def test_a_life_with_a_znode_between_two_gaps_keeps_every_rule(seed: int) -> Non
     assert not outcome.violation, "\n".join(outcome.story)
 
 
+@pytest.mark.parametrize("seed", (3005, 3078, 3363, 3515))
+def test_a_row_beside_a_restore_or_a_second_attempt_keeps_every_rule(seed: int) -> None:
+    outcome = play(draw_plot(seed))
+    assert not outcome.violation, "\n".join(outcome.story)
+
+
 @pytest.mark.parametrize("seed", (27, 199, 209))
 def test_a_mistake_that_the_sample_lacks_is_undone(seed: int) -> None:
     """An application deletes a parent that must come back (27, 209), or a session that begins in a loop goes on (199)."""

@@ -144,7 +144,8 @@ def history_since(life: Life, question: Question, since: Question, top: str) -> 
     require(not unexplained, "wrong history", f"{sorted(unexplained)[:1]} is not in the past of {end}")
     _obey_advice_of_history(life, question, answer, end)
     for row in rows.read_rows(life, answer, end):
-        if rows.run_command(life, row, "--dry-run").error:
+        # A bucket that lacks the stream after a restore may still show the past that the restore has discarded.
+        if rows.run_command(life, row, "--dry-run").error and row.last in life.cluster.state.ancestry():
             require(question.bucket.damage_read or not question.bucket.is_reachable, "useless advice", f"{row.command} fails")
     return answer
 

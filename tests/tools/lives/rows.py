@@ -176,7 +176,8 @@ def _judge_undo(life: Life, row: Row, answer: Answer, start: State, tree: Tree) 
         elif path in parents and not _is_work(own[0]):
             continue  # the row has created or deleted an empty parent, which may stand for an emptied container
         elif not own[0].found:
-            require(result == now or "--delete-newer" in row.command, "wrong undo", f"it writes the new {path}")
+            may_write = "--delete-newer" in row.command or path in parents  # it may have replaced a container that it emptied
+            require(result == now or may_write, "wrong undo", f"it writes the new {path}")
         elif result != _read(own[0].found, field):
             life.counts["conflicts"] += 1
             has_other_writer = path in taken or any(change.write.path == path and change not in own for change in since)
