@@ -133,7 +133,7 @@ sequences: with-servers ## Play random sequences of overlapping events on real s
 	@$(RUN) tests.tools.sequences $(call option,--count,COUNT) $(call option,--seed,SEED) $(call option,--jobs,JOBS) $(call option,--events,EVENTS)
 
 .PHONY: apps
-apps: with-servers ## Run Kafka, Solr, HBase, ClickHouse and the client libraries through five faults, and check their work; ONLY=kafka,restore
+apps: with-servers ## Run Kafka, Solr, HBase, ClickHouse and the client libraries through five faults and the undo of a mistake, and check their work; ONLY=kafka,restore
 	@$(RUN) tests.tools.apps $(call option,--only,ONLY)
 
 .PHONY: scale

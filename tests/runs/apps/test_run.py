@@ -1,6 +1,8 @@
 """`make apps` with kazoo and Curator, and what its cells say."""
 
 import socket
+from collections.abc import Iterator
+from contextlib import closing, nullcontext
 from pathlib import Path
 
 import pytest
@@ -12,8 +14,9 @@ from tests.lab.former_release import unpack_former_node
 from tests.lab.region import Region
 from tests.tools.apps.faults import FAULTS, three
 from tests.tools.apps.libraries import CuratorDefaults, Kazoo
-from tests.tools.apps.program import built
-from tests.tools.apps.run import experienced, hosts_file, play
+from tests.tools.apps.mistakes import find_undo, read_steps
+from tests.tools.apps.program import Failed, Place, Program, built
+from tests.tools.apps.run import Busy, Cell, experienced, hosts_file, play
 from zkboot.zookeeper.protocol import ensemble_requests
 
 RELEASE = "8c7f8a9"  # 0.7.0
@@ -38,6 +41,53 @@ def test_the_programs_get_each_address_of_a_name_once(tmp_path: Path, monkeypatc
     )
     with hosts_file(tmp_path / "hosts", "zk-1:2181") as hosts:
         assert [line for line in hosts.read_text().splitlines() if line.endswith(" zk-1")] == ["127.0.0.4 zk-1", "127.0.0.5 zk-1"]
+
+
+class Exiting(Program):
+    """Like HBase, it works again only after a new start once it has lost its session."""
+
+    name, exits_without_session = "exiting", True
+    starts, has_session = 0, False
+
+    def start(self) -> None:
+        self.starts, self.has_session = self.starts + 1, True
+
+    def work(self) -> None:
+        if not self.has_session:
+            raise Failed("it has ended")
+
+    def change(self) -> None:
+        self.work()
+
+    def faults(self) -> Iterator[str]:
+        yield from ()
+
+    def has_lost_session(self) -> bool:
+        return not self.has_session
+
+
+@pytest.mark.parametrize("is_lost", [False, True])
+def test_a_program_that_exits_without_its_session_is_restarted_only_then(tmp_path: Path, is_lost: bool) -> None:
+    program = Exiting(Place("", tmp_path, tmp_path, nullcontext, set))
+    with closing(Busy(program)) as busy:
+        program.has_session = not is_lost
+        cell = busy.after(FAULTS[0], since=0.0, went_back=False)
+    assert cell.well and (cell == Cell("restart")) == is_lost
+    assert program.starts == 1 + is_lost
+
+
+def test_the_undo_is_the_only_command_of_the_mistakes_session() -> None:
+    row = "  To take that back: zkboot restore --path /kafka --before 0x5 --session {} --until 0x7\n"
+    history = "".join(map(row.format, ("0xa1", "0xa", "0xb", "0xb")))
+    assert " ".join(find_undo(history, 0xA)) == "restore --path /kafka --before 0x5 --session 0xa --until 0x7"
+    for session in (0xB, 0xC):
+        with pytest.raises(Failed):
+            find_undo(history, session)
+
+
+@pytest.mark.parametrize(("application", "count"), [("kafka", 3), ("solr", 1), ("clickhouse", 1)])
+def test_the_manual_has_the_steps_that_the_stories_type_after_an_undo(application: str, count: int) -> None:
+    assert ["orders" in line for line in read_steps(application)] == [True] * count
 
 
 @pytest.mark.slow

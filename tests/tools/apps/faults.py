@@ -114,10 +114,17 @@ def restore(zk: Group, last_work: Work) -> None:
     whole(zk, generation + 1)
 
 
+def undo(zk: Group, last_work: Work) -> None:
+    """The ensemble has no fault. The programs that have a story in mistakes.py go through it next."""
+    last_work()
+
+
+UNDO = Fault("undo", "a mistake is undone", undo)
 FAULTS = (
     Fault("leader", "the leader's host dies", leader),
     Fault("change", "rolling change", change),
     Fault("majority", "majority lost, with writes", majority),
     Fault("terminated", "all terminated", terminated),
     Fault("restore", "restore to an earlier moment", restore),
+    UNDO,
 )

@@ -16,8 +16,9 @@ from kazoo.handlers.threading import KazooTimeoutError
 from tests.lab import ensemble
 from tests.lab.group import Group
 from tests.lab.restores import ensure_current_backup
-from tests.tools.apps.faults import Fault
+from tests.tools.apps.faults import UNDO, Fault
 from tests.tools.apps.lab import connect_string
+from tests.tools.apps.mistakes import STEPS, STORIES, Operator
 from tests.tools.apps.program import Failed, Place, Program
 
 PAUSE = 1.0  # seconds between two tries
@@ -58,16 +59,17 @@ class Busy:
             with suppress(Failed):
                 self._once(self.program.work)
 
-    def _once(self, what: Callable[[], object]) -> None:
+    def _once(self, what: Callable[[], T]) -> T:
         with self._turn:
             try:
-                what()
+                result = what()
             except (Failed, KazooException, KazooTimeoutError) as error:
                 self._results.append((time.monotonic(), False))
                 raise Failed(str(error) or repr(error)) from None
             self._results.append((time.monotonic(), True))
+            return result
 
-    def until(self, what: Callable[[], object], seconds: float = PATIENCE) -> None:
+    def until(self, what: Callable[[], T], seconds: float = PATIENCE) -> T:
         """Repeat it until it succeeds. Raises Failed."""
         deadline = time.monotonic() + seconds
         while True:
@@ -84,8 +86,21 @@ class Busy:
 
     def after(self, fault: Fault, since: float, went_back: bool) -> Cell:
         """Bring the program back to work, check its work, and say what that took."""
+        return self._judge(lambda: self._come_back(fault, since, went_back))
+
+    def undo_mistakes(self, zk: Group) -> Cell:
+        """Play the program's stories of mistakes.py, and check its work."""
+
+        def play_stories() -> str:
+            for story in STORIES[self.program.name]:
+                story(self.program, Operator(zk, self.until))
+            return STEPS
+
+        return self._judge(play_stories)
+
+    def _judge(self, come_back: Callable[[], str]) -> Cell:
         try:
-            text = self._come_back(fault, since, went_back)
+            text = come_back()
             for what in (self._check, self.program.change, self._check):
                 self.until(what)
         except Failed as error:
@@ -96,6 +111,9 @@ class Busy:
         if went_back and self.program.steps:
             self._restart(mend=True)
             return self.program.steps
+        if self.program.exits_without_session and self.until(self.program.has_lost_session):
+            self._restart(mend=False)
+            return "restart"
         known = fault.name in self.program.stranded_by
         try:
             self.until(self.program.work, STRANDED if known else PATIENCE)
@@ -188,7 +206,10 @@ def play(zk: Group, programs: Sequence[type[Program]], faults: Sequence[Fault], 
             fault.play(zk, last_work)
             with place.operator() as client:
                 went_back = not client.exists(mark)
-            return each(lambda busy: busy.after(fault, since, went_back))
+            stories = STORIES if fault is UNDO else {}
+            return each(
+                lambda busy: busy.undo_mistakes(zk) if busy.program.name in stories else busy.after(fault, since, went_back)
+            )
 
         each(lambda busy: busy.until(busy.program.work))
         yield from map(through, faults)

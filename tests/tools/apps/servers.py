@@ -18,6 +18,7 @@ from tests.lab.manual import code_blocks
 from tests.tools.apps.program import SOURCES, Failed, Place, Program, ask, free_ports
 
 ORDERS = "orders"
+REPAIRS = CHECKOUT / "docs/after-lost-writes.md"
 
 
 class Store(Program):
@@ -39,13 +40,17 @@ class Store(Program):
     @abstractmethod
     def items(self) -> list[str]: ...
 
+    def ensure(self, table: str) -> None:
+        """Create the table, unless an attempt that seemed to fail has created it."""
+        try:
+            self.create(table)
+        except Failed as error:
+            if "already exists" not in str(error):
+                raise
+
     def work(self) -> None:
         if not self._created:
-            try:
-                self.create(ORDERS)
-            except Failed as error:
-                if "already exists" not in str(error):
-                    raise
+            self.ensure(ORDERS)
             self._created = True
         self.put(ORDERS, item := next(self._numbers))
         self._acknowledged.add(item)
@@ -88,11 +93,17 @@ class Kafka(Store):
                 "zookeeper.connect": f"{self.place.connect_string}/kafka",
                 "auto.create.topics.enable": "false",
                 "log.cleaner.enable": "false",
+                "authorizer.class.name": "kafka.security.authorizer.AclAuthorizer",
+                "allow.everyone.if.no.acl.found": "true",
             }
             (self.folder / f"{number}.properties").write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
             self.java(*self.flags, "kafka.Kafka", f"{number}.properties")
         brokers = ",".join(f"127.0.0.1:{port}" for port in self.ports[:2])
         self._client = self.java("-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "Client", brokers, asked=True)
+
+    def restart(self) -> None:
+        self.stop()
+        self.start()
 
     def create(self, table: str) -> None:
         ask(self._client, f"create {table}")
@@ -104,7 +115,7 @@ class Kafka(Store):
         return ask(self._client, f"read {ORDERS}")
 
     def mend(self) -> None:
-        (script,) = code_blocks((CHECKOUT / "docs/after-lost-writes.md").read_text(), "python")
+        (script,) = code_blocks(REPAIRS.read_text(), "python")
         with self.place.operator() as client:
             address, _ = client.hosts[0]
             before = read_kafka_counters(client)
@@ -163,6 +174,7 @@ class Solr(Store):
 
 class HBase(Store):
     name, title, source, steps = "hbase", "HBase 2.6, one region server", "hbase", "[steps](after-lost-writes.md#hbase)"
+    exits_without_session = True
 
     def start(self) -> None:
         settings = {
@@ -194,6 +206,13 @@ class HBase(Store):
 
     def items(self) -> list[str]:
         return ask(self._node, f"scan {ORDERS}")
+
+    def has_lost_session(self) -> bool:
+        with self.place.operator() as client:
+            if not (client.exists("/hbase/master") and client.get_children("/hbase/rs")):
+                return True
+        self.change()  # the znodes of a session that the client has given up stay until the servers end it too
+        return False
 
 
 class ClickHouse(Store):
