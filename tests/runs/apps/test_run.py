@@ -46,7 +46,7 @@ def test_the_programs_get_each_address_of_a_name_once(tmp_path: Path, monkeypatc
 class Exiting(Program):
     """Like HBase, it works again only after a new start once it has lost its session."""
 
-    name, exits_without_session = "exiting", True
+    name = "exiting"
     starts, has_session = 0, False
 
     def start(self) -> None:
@@ -62,7 +62,7 @@ class Exiting(Program):
     def faults(self) -> Iterator[str]:
         yield from ()
 
-    def has_lost_session(self) -> bool:
+    def has_ended_with_session(self) -> bool:
         return not self.has_session
 
 

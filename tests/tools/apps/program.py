@@ -61,7 +61,6 @@ class Program(ABC):
     source = ""  # the argument of programs/build
     needs: tuple[str, ...] = ()  # more such arguments
     stranded_by: tuple[str, ...] = ()  # the faults after which it is known to need a restart
-    exits_without_session = False  # if so, it needs `has_lost_session`
     steps = ""  # what `mend` does
     pause = 1.0  # seconds between two pieces of work
     session = ""  # the id of the session in which it has last worked, if it tells that
@@ -89,9 +88,9 @@ class Program(ABC):
     def faults(self) -> Iterator[str]:
         """Yield what is wrong with all work so far."""
 
-    def has_lost_session(self) -> bool:
-        """Raises Failed while that is not yet certain."""
-        raise NotImplementedError
+    def has_ended_with_session(self) -> bool:
+        """Return whether it needs a restart because it has lost its session. Most programs open a new session."""
+        return False
 
     def mend(self) -> None:  # noqa: B027 - most programs need nothing
         """Take the steps of docs/after-lost-writes.md, between `stop` and `start`."""

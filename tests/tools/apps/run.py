@@ -111,18 +111,30 @@ class Busy:
         if went_back and self.program.steps:
             self._restart(mend=True)
             return self.program.steps
-        if self.program.exits_without_session and self.until(self.program.has_lost_session):
-            self._restart(mend=False)
-            return "restart"
         known = fault.name in self.program.stranded_by
         try:
-            self.until(self.program.work, STRANDED if known else PATIENCE)
+            if self._keeps_session(self.program.work, STRANDED if known else PATIENCE):
+                text = experienced(since, self._results, self.program.pause)
+                text += ", new session" * (self.program.session != self._session)
+                # Everyday work may need no ZooKeeper, and so succeed while the session is ending.
+                if self._keeps_session(self.program.change):
+                    return text
         except Failed:
             if not known:
                 raise
-            self._restart(mend=False)
-            return "restart"
-        return experienced(since, self._results, self.program.pause) + ", new session" * (self.program.session != self._session)
+        self._restart(mend=False)
+        return "restart"
+
+    def _keeps_session(self, what: Callable[[], object], seconds: float = PATIENCE) -> bool:
+        """Like `until`, but return False as soon as a lost session has ended the program."""
+
+        def attempt() -> bool:
+            if self.program.has_ended_with_session():
+                return False
+            what()
+            return True
+
+        return self.until(attempt, seconds)
 
     def _restart(self, mend: bool) -> None:
         with self._turn:

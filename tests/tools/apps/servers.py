@@ -174,7 +174,6 @@ class Solr(Store):
 
 class HBase(Store):
     name, title, source, steps = "hbase", "HBase 2.6, one region server", "hbase", "[steps](after-lost-writes.md#hbase)"
-    exits_without_session = True
 
     def start(self) -> None:
         settings = {
@@ -207,12 +206,9 @@ class HBase(Store):
     def items(self) -> list[str]:
         return ask(self._node, f"scan {ORDERS}")
 
-    def has_lost_session(self) -> bool:
+    def has_ended_with_session(self) -> bool:
         with self.place.operator() as client:
-            if not (client.exists("/hbase/master") and client.get_children("/hbase/rs")):
-                return True
-        self.change()  # the znodes of a session that the client has given up stay until the servers end it too
-        return False
+            return not (client.exists("/hbase/master") and client.get_children("/hbase/rs"))
 
 
 class ClickHouse(Store):
