@@ -37,6 +37,7 @@ from zkboot.zookeeper.protocol import client_session
 OTHER_ACL = [*OPEN_ACL_UNSAFE, make_acl("ip", "10.0.0.1", read=True)]
 THIRD_ACL = [*OPEN_ACL_UNSAFE, make_acl("ip", "10.0.0.2", read=True)]
 JVM_FLAGS = (*SMALL_JVM_FLAGS, "-Dznode.container.checkIntervalMs=200")
+IDENTITY_DATA = json.dumps({"schema": 1, **IDENTITY._asdict()}).encode()
 SMALL = 400  # bytes: a few znodes in each transaction
 
 
@@ -114,7 +115,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
     with open_machines(tmp_path_factory.mktemp("undo"), 1, jvm_flags=JVM_FLAGS) as (machine,):
         machine.create()
         with ensemble.client(machine.address, 30) as client:
-            client.ensure_path("/zkboot")
+            client.create("/zkboot", IDENTITY_DATA)
         yield machine
 
 
@@ -200,7 +201,7 @@ def test_only_the_changes_in_the_path_are_taken_back(scene: Scene) -> None:
     scene.create("x", "x/a", "x/b")
     first = scene.person.set(f"{scene.top}/x", b"meant").mzxid
     scene.person.delete(f"{scene.top}/x", recursive=True)
-    scene.person.set("/zkboot", scene.top.encode())
+    scene.person.set("/zkboot", IDENTITY_DATA + b" ")
     flags = f"--before {first:#x} --session {scene.person.client_id[0]:#x}"
     assert "/zkboot" not in format_comparison(scene.compare(f"zkboot restore --path / {flags}"))
     scene.run(f"zkboot restore --path {scene.top}/x/a {flags}")
