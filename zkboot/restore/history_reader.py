@@ -219,7 +219,8 @@ def _list_versions_without_session(history: ZnodeHistory) -> list[ZnodeVersion]:
 def _find_unreachable_versions(repository: BackupRepository, cluster_id: str, history: ZnodeHistory) -> Iterator[ZnodeVersion]:
     """Each search lists the bucket. So one search also answers for the older rows that the same stream leads to."""
     find_chain = partial(_find_exact_chain, repository, cluster_id, history)
-    is_unbroken = not history.gaps and history.chain.manifest.generation == history.chain.generation
+    first, end = history.chain.manifest, history.chain
+    is_unbroken = first.generation == end.generation and end.stream.find_gapless_spans_between(first.last, end.last_zxid)
     reachable_after = inf  # each later row is reachable
     for version in (undo.version for undo in reversed(history.undos) if undo.selection):
         if version.before_zxid > reachable_after:

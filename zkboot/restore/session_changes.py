@@ -227,7 +227,7 @@ def _takes_more(version: Znode | None, found: Znode, now: Znode | None) -> bool:
 
 def _is_as_left(write: _Write, znode: Znode | None, compares_data: bool) -> bool:
     # An empty parent that a restore brings back may have the ACLs that a client had set in the meantime.
-    if znode is None or (write.left is None and _is_empty_parent(znode) and (compares_data or not write.is_overtaken)):
+    if znode is None or (write.left is None and _is_empty_parent(znode) and compares_data):
         return write.left is None
     left = write.left or write.empty_parent
     return left is not None and (znode.data_or_none == left.data_or_none if compares_data else set(znode.acl) == set(left.acl))

@@ -15,7 +15,7 @@ from tests.tools.lives.life import Answer, Life
 from tests.tools.lives.oracle import require
 from tests.tools.lives.rows import Change, Row
 from tests.tools.lives.stores import HOUR, MINUTE
-from tests.tools.lives.tree import Op, Request, State, Tree, Write, is_in_subtree, list_children
+from tests.tools.lives.tree import DELETES, Op, Request, State, Tree, Write, is_in_subtree, list_children
 
 CONFIRM = f"--confirm {CLUSTER_NAME}"
 SERVER_IDS = (1, 2, 200)  # the sessions of server 200 have negative ids in the logs
@@ -277,11 +277,11 @@ def _judge_tree(end: State, chosen: list[Row], applications: Applications) -> No
     """Require the tree that the applications alone would have made, and a queue that repeats no number."""
     tree, alone = end.tree, applications.tree_alone
     writes = [write for _, write in rows.list_changes(end, chosen[0].changes[0].state.zxid)]
-    deletions = Counter(write.path for write in writes if write.op is Op.DELETE)
+    deletions = Counter(write.path for write in writes if write.op in DELETES)
     # After the mistake, an application has deleted such a parent too. Then it was created empty, or deleted a third time.
     undecided = {
         path: alone[path]
-        for path in applications.deleted_paths & alone.keys() & tree.keys()
+        for path in applications.deleted_paths & alone.keys()
         if deletions[path] > (2 if alone[path].data else 1)
     }
     # An emptied container that an application has created again stays empty, if it lies above the path of a row.
