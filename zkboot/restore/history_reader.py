@@ -180,7 +180,6 @@ def _collect_needed_events(
     first_gap_start = min((gap.after_zxid for gap in gaps), default=inf)
     existing: dict[str, ZnodeEvent] = {}
     events: list[ZnodeEvent] = []
-    followed_paths: set[str] = set()  # their later events are needed too, even if a leader's clock dates them before `since`
     ephemeral_creations: set[tuple[str, int]] = set()
     hidden_until = -inf
     for event, creates_ephemeral in replayed:
@@ -188,11 +187,11 @@ def _collect_needed_events(
             ephemeral_creations.add((event.path, event.zxid))
         is_listed = since.is_reached_at(event.zxid, event.timestamp)
         if not is_listed and event.action != "created":
-            hidden_until = event.timestamp
-        if is_listed or event.zxid > first_gap_start or event.path in followed_paths:
+            hidden_until = max(hidden_until, event.timestamp)
+        # All later events are needed too, even if a leader's clock dates them before `since`.
+        if is_listed or event.zxid > first_gap_start or events:
             events.append(event)
             lives.writers.add(event.session)
-            followed_paths.add(event.path)
         elif event.action == "deleted":
             if forgotten := existing.pop(event.path, None):
                 ephemeral_creations.discard((forgotten.path, forgotten.zxid))
@@ -320,7 +319,8 @@ def _has_existed_before(events: Iterable[ZnodeEvent], change: ZnodeEvent) -> boo
 def _select_restorable_events(
     events: Iterable[ZnodeEvent], since: RestorePoint, ephemeral_creations: set[tuple[str, int]]
 ) -> Iterator[ZnodeEvent]:
-    """Yield the listed events, except those of znodes that are ephemeral, or that belong to ZooKeeper or zkboot."""
+    """Yield the events from the first listed one on, except those of znodes that are ephemeral, or ZooKeeper's or zkboot's."""
+    has_begun = False
     ephemeral_paths: set[str] = set()
     for event in events:
         if event.action == "created" and (event.path, event.zxid) in ephemeral_creations:
@@ -328,7 +328,8 @@ def _select_restorable_events(
         elif event.action == "created":
             ephemeral_paths.discard(event.path)
         is_restorable = event.path not in ephemeral_paths and not is_in_any_subtree(event.path, PROTECTED_PATHS)
-        if is_restorable and since.is_reached_at(event.zxid, event.timestamp):
+        has_begun = has_begun or since.is_reached_at(event.zxid, event.timestamp)
+        if is_restorable and has_begun:
             yield event
 
 

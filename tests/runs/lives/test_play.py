@@ -50,7 +50,7 @@ def test_a_life_with_a_znode_between_two_gaps_keeps_every_rule(seed: int) -> Non
     assert not outcome.violation, "\n".join(outcome.story)
 
 
-@pytest.mark.parametrize("seed", (1759, 2515, 3005, 3078, 3363, 3515))
+@pytest.mark.parametrize("seed", (1759, 2515, 3005, 3078, 3363, 3515, 9194))
 def test_a_row_beside_a_restore_or_a_second_attempt_keeps_every_rule(seed: int) -> None:
     outcome = play(draw_plot(seed))
     assert not outcome.violation, "\n".join(outcome.story)

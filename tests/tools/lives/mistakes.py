@@ -284,9 +284,12 @@ def _judge_tree(end: State, chosen: list[Row], applications: Applications) -> No
         for path in applications.deleted_paths & alone.keys()
         if deletions[path] > (2 if alone[path].data else 1)
     }
-    # An emptied container that an application has created again stays empty, if it lies above the path of a row.
+    # An expired container that an application has created again stays empty, if it lies above the path of a row. If the mistake
+    # has written that container too, no version is the only right one.
+    damaged = {write.path for row in chosen for _, write in row.changes}
     for path in {write.path for write in writes if write.op is Op.DELETE_CONTAINER} & alone.keys() & tree.keys():
-        if not tree[path].data and any(row.path.startswith(f"{path}/") for row in chosen):
+        is_above_row = not tree[path].data and any(row.path.startswith(f"{path}/") for row in chosen)
+        if is_above_row or path in damaged:
             undecided[path] = alone[path]
     differences = rows.list_differences(_select_lasting(tree | undecided, alone), _select_lasting(alone, alone))
     require(not differences, "wrong undo", f"without the mistake, {differences} would be otherwise")
