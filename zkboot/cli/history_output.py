@@ -11,8 +11,9 @@ from typing import NamedTuple
 from zkboot.backup.repository import IMPORT_MODE
 from zkboot.cli import history_rows
 from zkboot.cli.command_hints import NO_REWRITING, HintRewriter
-from zkboot.cli.history_rows import format_session_id, shorten_name
+from zkboot.cli.history_rows import shorten_name
 from zkboot.restore.history_reader import ZnodeHistory
+from zkboot.restore.session_selection import format_session_id
 from zkboot.restore.stream_coverage import StreamGap
 from zkboot.restore.tree_usage import UsageReport
 from zkboot.restore.znode_events import ZnodeEvent

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from zkboot.cli.command_hints import HintRewriter
 from zkboot.restore.history_reader import ZnodeHistory
 from zkboot.restore.history_undos import Undo, ZnodeVersion
-from zkboot.restore.session_selection import to_unsigned
+from zkboot.restore.session_selection import format_session_id
 from zkboot.restore.subtree_diff import is_in_any_subtree
 from zkboot.restore.subtree_restore import PROTECTED_PATHS, format_restore_command
 from zkboot.text import escape_unprintable, format_duration, format_time_with_ms, quote_for_shell
@@ -124,7 +124,3 @@ def shorten_name(name: str) -> str:
     """Return a znode's name or path for a list. --json has it in full."""
     cut = f"... ({len(name):,} characters)" if len(name) > MAX_NAME_CHARACTERS else ""
     return escape_unprintable(name[:MAX_NAME_CHARACTERS]) + cut
-
-
-def format_session_id(session_id: int) -> str:
-    return f"{to_unsigned(session_id):#x}"

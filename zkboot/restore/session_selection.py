@@ -59,6 +59,10 @@ def to_unsigned(session: int) -> int:
     return session % (1 << 64)
 
 
+def format_session_id(session: int) -> str:
+    return f"{to_unsigned(session):#x}"
+
+
 def select_session(session: int, until_zxid: int | None = None) -> SessionSelection:
     return SessionSelection((SessionRange(to_unsigned(session), to_unsigned(session)),), until_zxid)
 

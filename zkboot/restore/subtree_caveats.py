@@ -9,6 +9,7 @@ from zkboot.backup.repository import BackupRepository
 from zkboot.errors import DamagedData
 from zkboot.operator.preconditions import CommandRefused
 from zkboot.restore import past_znodes
+from zkboot.restore.session_selection import format_session_id
 from zkboot.restore.subtree_diff import ZnodesByPath
 from zkboot.stream import search
 from zkboot.stream.point_in_time import LATEST
@@ -51,7 +52,7 @@ def find_missing_ephemerals(past: ZnodesByPath, current: ZnodesByPath) -> Iterat
     for path in sorted(path for path, znode in past.items() if znode.kind == "ephemeral"):
         owner = past[path].stat.ephemeral_owner
         if path not in current or current[path].stat.ephemeral_owner != owner:
-            yield MissingEphemeral(path, f"{owner % (1 << 64):#x}")
+            yield MissingEphemeral(path, format_session_id(owner))
 
 
 def describe_kind(znode: Znode) -> str:

@@ -26,7 +26,7 @@ from zkboot.restore import (
     subtree_load,
 )
 from zkboot.restore.session_changes import Conflict
-from zkboot.restore.session_selection import SessionSelection
+from zkboot.restore.session_selection import SessionSelection, format_session_id
 from zkboot.restore.subtree_caveats import KindChange, MissingEphemeral, NewestSubtreeReader
 from zkboot.restore.subtree_diff import AclChange, SubtreePlan, ZnodesByPath, is_in_any_subtree
 from zkboot.restore.subtree_load import ServerCapacity
@@ -228,7 +228,7 @@ def require_restorable(past: ZnodesByPath, current: ZnodesByPath, plan: SubtreeP
     """Raise CommandRefused if it is certain that a znode cannot be restored."""
     for path, znode in current.items():
         if znode.kind == "ephemeral" and path in past and past[path].kind != "ephemeral":
-            advice = f"stop the client with session 0x{znode.stat.ephemeral_owner % (1 << 64):x} first"
+            advice = f"stop the client with session {format_session_id(znode.stat.ephemeral_owner)} first"
             raise CommandRefused(f"{escape_unprintable(path)} is an ephemeral znode now: nothing was done", advice)
     for change in plan.ordered_changes:
         if change.max_bytes <= max_request_bytes:  # this upper bound is cheaper than the exact length

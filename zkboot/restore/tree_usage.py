@@ -22,6 +22,7 @@ from zlib import crc32
 from zkboot.backup.repository import BackupRepository
 from zkboot.errors import UnknownFact
 from zkboot.restore import past_znodes, stream_coverage
+from zkboot.restore.session_selection import format_session_id
 from zkboot.settings.keys import Settings
 from zkboot.settings.sizing import HEAP_BYTES_PER_ZNODE
 from zkboot.stream import search
@@ -249,7 +250,7 @@ def _count_usage(
     if period is None:
         counter.start_window()
     sessions = (
-        UsageRow(f"0x{session % (1 << 64):x}", tally.writes, tally.written_bytes) for session, tally in counter.sessions.items()
+        UsageRow(format_session_id(session), tally.writes, tally.written_bytes) for session, tally in counter.sessions.items()
     )
     return UsageReport(
         restore_chain,
