@@ -144,9 +144,11 @@ def test_a_survivor_older_than_the_backup_asks_a_person_and_says_which_is_newer(
     zk, behind, name, there = behind_the_backup(region, settings=NO_AUTO_RESTORE)
     line = wait_for_log_line(behind, r"halted: too few voters", region, LONG_TIMEOUT_SECONDS)
     assert re.search(rf"`zkboot reseed` on {behind.instance_id} continues from its data", line), line
-    assert re.search(rf"`zkboot restore {name}` goes back to 0x\w+, \d+ s old, newer than the data of every member", line), line
+    # The advice names no backup if the stream has a later transaction, such as the end of a session.
+    advice = re.search(rf"`zkboot (restore( {name})?)` goes back to 0x\w+, \d+ s old, newer than the data of every member", line)
+    assert advice, line
     region.no_capacity()
-    done = behind.zkboot("restore", name, *CONFIRM, timeout=LONG_TIMEOUT_SECONDS)
+    done = behind.zkboot(*advice[1].split(), *CONFIRM, timeout=LONG_TIMEOUT_SECONDS)
     assert done.returncode == 0, done.stdout
     zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
     assert_generation_created(zk, 2)
