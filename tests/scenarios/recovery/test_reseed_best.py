@@ -87,18 +87,20 @@ def epoch(machine: Machine) -> int:
 @pytest.mark.long
 def test_of_two_equal_survivors_one_seeds(region: Region) -> None:
     zk = create_reported_ensemble(region, 5)
-    *gone, one, other = zk.living
+    gone, survivors = zk.living[:3], zk.living[3:]
+    seed, left = sorted(survivors, key=lambda machine: machine.instance_id)  # of equal data, the lowest id seeds
     with assert_earlier_writes_kept(zk):
         for machine in zk.living:
             machine.freeze_zkboot()  # zkboot would open a session, which is a transaction
         for machine in zk.living:
             machine.power_cut()
         terminate_without_replacement(region, gone)
-        for machine in (one, other):
-            machine.stop_at_step("before:reseed:pause")  # the other one names its choice only until the record names the seed
-            machine.power_on()
-        seed = region.wait_until(lambda: next((m for m in (one, other) if m.stopped_at_step), None), "one is about to reseed")
-        left = other if seed is one else one
+        # A report counts only for a node that had found the majority lost before, and the seed withdraws its report as it begins.
+        left.power_on()
+        wait_for_log_line(left, rf"reports are missing from .*{seed.instance_id}", region)
+        seed.stop_at_step("before:report joining:pause")
+        seed.power_on()
+        region.wait_until(lambda: seed.stopped_at_step, "the seed is about to withdraw its report")
         choice = wait_for_log_line(left, rf"waiting: .*{seed.instance_id} has the newest data, .* on its disk, and", region)
         seed.thaw_zkboot()
         told = wait_for_reseed_summary(seed, region)
