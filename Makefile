@@ -4,7 +4,6 @@ SHELL := bash
 .DEFAULT_GOAL := help
 MAKEFLAGS += --no-print-directory
 unexport PYTHONDONTWRITEBYTECODE # otherwise each of many processes would compile everything that it imports
-export ZKBOOT_FORMER_NAMES := 0
 # The set-up and Maven use the Java of JAVA_HOME, and the servers use the one on the PATH.
 # The tests need programs such as wipefs, whose folders Debian puts only on root's PATH.
 export PATH := $(if $(JAVA_HOME),$(JAVA_HOME)/bin:)$(PATH):/usr/sbin:/sbin

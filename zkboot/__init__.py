@@ -3,13 +3,7 @@
 The command line begins in `__main__`, one cycle of a node in `loop.cycle`, and its decisions in `policy.table`.
 
 This package is no library. Its interface is the command line, its JSON, the settings, Terraform and the stored formats
-(docs/compatibility.md). Other programs also get the Python names of former releases, through `former_names`.
+(docs/compatibility.md).
 """
 
-from zkboot import former_names
-
 __version__ = "0.20.0"
-
-old_names = former_names.old_names  # a kept name
-
-former_names.enable()

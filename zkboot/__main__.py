@@ -3,8 +3,6 @@
 import gc
 import sys
 
-from zkboot import former_names
-
 
 def main(argv: list[str] | None = None) -> int:
     """Run one command line, given without the program's name, and return the exit code."""
@@ -30,5 +28,4 @@ def _passes_quick_check(arguments: list[str]) -> bool:
 
 
 if __name__ == "__main__":
-    former_names.disable()
     raise SystemExit(main())

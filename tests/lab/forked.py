@@ -43,7 +43,7 @@ def preload() -> None:
     from tests.lab.library_caches import add_caches_to_botocore
 
     add_caches_to_botocore()
-    own = (module.name for module in pkgutil.walk_packages(zkboot.__path__, "zkboot.") if ".legacy" not in module.name)
+    own = (module.name for module in pkgutil.walk_packages(zkboot.__path__, "zkboot."))
     for module in (*PRELOADED_MODULES, *own):
         import_module(module)
     from zkboot.aws.session import _get_shared_model_loader

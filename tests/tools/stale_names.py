@@ -35,7 +35,7 @@ def read_prose_and_words(source: str) -> tuple[list[tuple[int, str]], set[str], 
 
 def find_stale_names(package: Path) -> Iterator[str]:
     paths = sorted(package.rglob("*.py"))
-    files = {path: read_prose_and_words(path.read_text(encoding="utf-8")) for path in paths if path.parent.name != "legacy"}
+    files = {path: read_prose_and_words(path.read_text(encoding="utf-8")) for path in paths}
     modules = {name for path in paths for name in (path.stem, path.parent.name)}
     known = modules.union(dir(builtins), PROPER_NOUNS, *(names for _, names, _ in files.values()))
     # File names and ZooKeeper's properties look like dotted names.

@@ -12,7 +12,7 @@ from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import BackupRepository
 from zkboot.errors import UnknownFact, UnreadableObject
 from zkboot.restore import history_undos, past_znodes, shell_loops, stream_coverage
-from zkboot.restore.history_undos import RecursiveDelete, Undo, ZnodeVersion
+from zkboot.restore.history_undos import Undo, ZnodeVersion
 from zkboot.restore.session_lives import SessionLives
 from zkboot.restore.session_runs import MAX_PAUSE_SECONDS, cut_into_runs
 from zkboot.restore.stream_coverage import StreamGap
@@ -40,13 +40,9 @@ class ZnodeHistory(NamedTuple):
     events: tuple[ZnodeEvent, ...]
     chain: RestoreChain
     since: RestorePoint = LATEST
-    # Only for other programs: the first zxid and the number of descendants of `last_deletion`, if it had descendants.
-    recursive_delete: tuple[int, int] | None = None
     gaps: tuple[StreamGap, ...] = ()
     deleted_in_gaps: tuple[str, ...] = ()  # the paths of znodes that existed before a gap, and are not in the backup after it
     unread_backup_count: int = 0  # the backups that are older than the chain's backup
-    # Only for other programs: the last deletion of the `undos`, with the deletions that led up to it.
-    last_deletion: tuple[ZnodeEvent, RecursiveDelete] | None = None
     last_seen_zxid: int = 0  # the last transaction after which the first of `deleted_in_gaps` is known to have existed
     unrelated_backup_names: tuple[str, ...] = ()  # the backups that are not part of this history
     unreachable_versions: frozenset[ZnodeVersion] = frozenset()  # those of `former_versions` that `--before` does not give
@@ -124,12 +120,7 @@ def _read_history(
     else:
         undos = _list_undos(history, restorable, lives, hidden_until)
     undos += _list_undos_without_session(history, undos)
-    last_deletion = history_undos.describe_last_deletion(history.events, undos)
-    history = history._replace(
-        undos=tuple(sorted(undos, key=lambda undo: undo.version.before_zxid)),
-        last_deletion=last_deletion,
-        recursive_delete=last_deletion[1][:2] if last_deletion and last_deletion[1].descendant_count else None,
-    )
+    history = history._replace(undos=tuple(sorted(undos, key=lambda undo: undo.version.before_zxid)))
     return history._replace(
         unreachable_versions=frozenset(_find_unreachable_versions(repository, cluster_id, history)),
         ephemeral_versions=frozenset(

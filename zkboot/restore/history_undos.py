@@ -45,16 +45,6 @@ class Undo(NamedTuple):
         return sum(self.counts.values())
 
 
-class RecursiveDelete(NamedTuple):
-    """The row of a deletion, for other programs that read `ZnodeHistory.last_deletion`."""
-
-    first_zxid: int
-    descendant_count: int
-    session_count: int
-    earlier_deletion_count: int  # those of the subtree's earlier rows
-    later_write_count: int = 0  # the row's command leaves out no other write
-
-
 class _RunsByWriter:
     """Keeps only a few runs of each writer, so that a busy application fills neither the screen nor the memory."""
 
@@ -120,16 +110,3 @@ def _select_steps(loop: Run, writers: Sequence[Sequence[Run]]) -> SessionSelecti
     between = (runs for first, last in join_into_ranges(sessions, ()) for runs in writers[find(first) : find(last)])
     others = (runs[0].session for runs in between if len(runs) > NEWEST_ROWS_KEPT or any(map(may_do_the_same, runs)))
     return SessionSelection(join_into_ranges(sessions, others), loop.last.zxid, action)
-
-
-def describe_last_deletion(events: Sequence[ZnodeEvent], undos: Sequence[Undo]) -> tuple[ZnodeEvent, RecursiveDelete] | None:
-    """Return the last deletion that a row has, with the beginning and the size of that row."""
-    deleting = [undo for undo in undos if "deleted" in undo.counts]
-    if not deleting:
-        return None
-    last = max(deleting, key=lambda undo: undo.last_event.zxid)
-    deletions = (event for event in reversed(events) if event.action == "deleted" and event.zxid <= last.last_event.zxid)
-    deletion = next(deletions, last.last_event)
-    earlier_count = sum(undo.counts["deleted"] for undo in deleting if undo.version.before_zxid < last.version.before_zxid)
-    descendant_count = last.counts["deleted"] - (deletion.path == last.version.path)
-    return deletion, RecursiveDelete(last.version.before_zxid, descendant_count, last.session_count, earlier_count)

@@ -37,11 +37,6 @@ class ZnodeEvent(NamedTuple):
         """Whether a known client has asked for the change."""
         return bool(self.session) and not self.cause
 
-    @property
-    def is_undoable_request(self) -> bool:
-        """Whether a known client has replaced or deleted a version of the znode."""
-        return self.action != "created" and self.is_request
-
 
 def make_events(
     header: TransactionHeader, changes: Sequence[ZnodeChange], command: str | None

@@ -16,12 +16,11 @@ from pathlib import Path
 import pytest
 
 from tests.lab import processes
-from zkboot import __version__
+from zkboot import __version__, zookeeper_utils_commands
 from zkboot.__main__ import main
 from zkboot.cli import boot_result, history_commands, parser
 from zkboot.errors import Halted, UnknownFact, UsageError, ZkbootError
 from zkboot.host.clock import SystemClock
-from zkboot.legacy import commands as compat
 from zkboot.loop import cycle_commands
 from zkboot.loop.cycle import CycleResult
 from zkboot.loop.cycle_log import DeduplicatingLogger, format_json_line, format_text_line
@@ -440,21 +439,21 @@ def test_a_line_is_for_a_person_or_for_a_machine() -> None:
 
 @pytest.fixture
 def called(monkeypatch: pytest.MonkeyPatch) -> list[argparse.Namespace]:
-    """Collect the parsed command lines that result from the former names."""
+    """Collect the parsed command lines that result from the commands of zookeeper-utils."""
     calls: list[argparse.Namespace] = []
 
     def record(argv: list[str]) -> int:
         calls.append(parser.parse_command_line(argv))
         return 0
 
-    monkeypatch.setattr(compat, "main", record)
+    monkeypatch.setattr(zookeeper_utils_commands, "main", record)
     return calls
 
 
 def test_zk_bootstrap_maps_the_former_flags(called: list[argparse.Namespace], capsys: pytest.CaptureFixture[str]) -> None:
     flags = ["--region", "eu-west-1", "--conf-dir", "/conf", "--data-dir", "/data", "--log-group", "logs"]
     files = ["--id-file", "/data/myid", "--dynamic-file", "/conf/zoo.cfg.dynamic"]
-    assert compat.zk_bootstrap([*flags, *files, "--json"]) == 0
+    assert zookeeper_utils_commands.zk_bootstrap([*flags, *files, "--json"]) == 0
     (options,) = called
     assert (options.command, options.json) == ("bootstrap", True)
     assert options.set == {"aws.region": "eu-west-1", "aws.log_group": "logs", "node.conf_dir": "/conf", "node.data_dir": "/data"}
@@ -471,7 +470,7 @@ def test_zk_bootstrap_maps_the_former_flags(called: list[argparse.Namespace], ca
 def test_zk_bootstrap_refuses_files_elsewhere(
     flag: str, value: str, expected: str, setting: str, called: list[argparse.Namespace], capsys: pytest.CaptureFixture[str]
 ) -> None:
-    assert compat.zk_bootstrap([flag, value]) == 2
+    assert zookeeper_utils_commands.zk_bootstrap([flag, value]) == 2
     says = f"zkboot: {flag} {value}: only {expected} is supported; give the folder with {setting}, or leave {flag} out\n"
     assert capsys.readouterr().err == says and called == []
 
@@ -479,9 +478,9 @@ def test_zk_bootstrap_refuses_files_elsewhere(
 def test_zk_recovery_takes_the_region_from_the_environment(
     called: list[argparse.Namespace], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    assert compat.zk_recovery([]) == 0
+    assert zookeeper_utils_commands.zk_recovery([]) == 0
     monkeypatch.setenv("REGION", "eu-west-1")
-    assert compat.zk_recovery([]) == 0
+    assert zookeeper_utils_commands.zk_recovery([]) == 0
     assert [(options.command, options.set) for options in called] == [("recover", {}), ("recover", {"aws.region": "eu-west-1"})]
 
 

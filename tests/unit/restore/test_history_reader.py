@@ -90,7 +90,7 @@ def test_a_znode_that_has_expired_gets_the_restore_of_its_subtree(history: Histo
     assert "zkboot restore --path /shop --before 0x100000006\n" in history(jute.set_data("/shop", b"new"), EXPIRY)
 
 
-def test_other_programs_still_find_the_recursive_delete(tmp_path: Path) -> None:
+def test_the_version_before_a_recursive_delete_is_that_before_its_first_step(tmp_path: Path) -> None:
     bucket = MemoryBucket()
     write_snapshot(tmp_path / "version-2", BACKED_UP - 4)
     jute.write_log(tmp_path / "version-2", BACKED_UP - 3, *map(create, ("/shop", "/shop/a", "/shop/b", "/shop/c")))
@@ -98,8 +98,7 @@ def test_other_programs_still_find_the_recursive_delete(tmp_path: Path) -> None:
     key = segments.build_segment_key(STREAMS_PREFIX, IDENTITY, BACKED_UP, BACKED_UP + 4, 1)
     bucket.put(key, segments.encode_segment(jute.pack_log_entries(BACKED_UP + 1, STEPS)))
     found = history_reader.read_znode_history(make_repository(bucket), IDENTITY.cluster_id, "/shop", False)
-    assert found.recursive_delete == (BACKED_UP + 1, 3) and found.last_deletion[0] == found.events[-1]
-    assert found.former_versions == [("/shop", BACKED_UP + 1)] and found.events[-1].is_undoable_request
+    assert found.former_versions == [("/shop", BACKED_UP + 1)]
 
 
 @pytest.mark.parametrize(

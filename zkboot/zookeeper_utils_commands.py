@@ -1,4 +1,4 @@
-"""The commands of a former tool, `zk-bootstrap` and `zk-recovery`. They run the same loop as zkboot's own commands.
+"""The commands of zookeeper-utils, `zk-bootstrap` and `zk-recovery`. They run the same loop as zkboot's own commands.
 
 Their flags become zkboot's settings. The cluster and its bucket come from the settings file, or from the instance's tags
 `zkboot:cluster` and `zkboot:bucket`. For that, tags must be allowed in the instance metadata.
@@ -49,7 +49,7 @@ def zk_recovery(argv: list[str] | None = None) -> int:
 def _bootstrap_parser() -> argparse.ArgumentParser:
     parser = cli.Parser(
         prog="zk-bootstrap",
-        description="As `zkboot bootstrap`, under the former tool's name and flags.",
+        description="As `zkboot bootstrap`, under the name and with the flags of zookeeper-utils.",
         epilog="Cluster and bucket come from the settings file or the instance's tags zkboot:cluster and zkboot:bucket.\n\n"
         "example:\n  zk-bootstrap --region eu-west-1 --id-file /var/lib/zookeeper/data/myid\n\n"
         f"Further options are those of `zkboot bootstrap`.\n\n{EXIT_CODES_HELP}",
@@ -71,7 +71,7 @@ def _bootstrap_parser() -> argparse.ArgumentParser:
 def _recovery_parser() -> argparse.ArgumentParser:
     parser = cli.Parser(
         prog="zk-recovery",
-        description="As `zkboot recover`, under the former tool's name; REGION in the environment sets the region.",
+        description="As `zkboot recover`, under the name of zookeeper-utils; REGION in the environment sets the region.",
         epilog=f"example:\n  REGION=eu-west-1 zk-recovery\n\nFurther options are those of `zkboot recover`.\n\n{EXIT_CODES_HELP}",
     )
     parser.add_argument("--config", metavar="FILE", help="the settings")
