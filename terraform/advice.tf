@@ -16,14 +16,14 @@ check "lasting_name" {
 
 check "alarms_reach_somebody" {
   assert {
-    condition     = !var.advice || module.objects.prometheus != null || (module.objects.alarms == null ? false : length(module.objects.alarms.topic_arns) + length(module.objects.alarms.emails) > 0)
+    condition     = !var.advice || module.objects.prometheus != null || (module.objects.alarms == null ? false : length(compact(module.objects.alarms.topic_arns)) + length(module.objects.alarms.emails) > 0)
     error_message = "No alarm reaches anybody. Set alarms = { emails = [\"you@example.com\"] }, or alarms.topic_arns."
   }
 }
 
 check "way_to_answer_a_halt" {
   assert {
-    condition     = !var.advice || var.session_manager || var.key_name != null
+    condition     = !var.advice || var.session_manager || local.key_name != null
     error_message = "If zkboot halts, nobody can give it a command. Set session_manager = true, with AWS's agent in the image, or key_name."
   }
 }

@@ -77,6 +77,8 @@ data "aws_ami" "this" {
 }
 
 locals {
+  key_name = var.key_name == "" ? null : var.key_name
+
   # GiB; 0 if AWS does not say it.
   image_size = max(0, [
     for device in data.aws_ami.this.block_device_mappings : try(tonumber(device.ebs["volume_size"]), 0)
@@ -121,7 +123,7 @@ resource "aws_launch_template" "this" {
   description            = "ZooKeeper ${local.cluster}"
   image_id               = data.aws_ami.this.id
   instance_type          = var.instance_type
-  key_name               = var.key_name
+  key_name               = local.key_name
   user_data              = base64encode(local.user_data)
   vpc_security_group_ids = local.security_group_ids
   ebs_optimized          = data.aws_ec2_instance_type.this.ebs_optimized_support != "unsupported"

@@ -144,7 +144,7 @@ output "commands" {
     logs = "aws logs tail ${aws_cloudwatch_log_group.this.name} --region ${local.region} --since 1h --follow"
     shell = (
       var.session_manager ? "aws ssm start-session --region ${local.region} --target INSTANCE-ID" :
-      var.key_name != null ? "ssh admin@ADDRESS, or the image's login user if it is not Debian's (first allow port 22 in a security group)" :
+      local.key_name != null ? "ssh admin@ADDRESS, or the image's login user if it is not Debian's (first allow port 22 in a security group)" :
       "none: set session_manager or key_name"
     )
   }

@@ -65,6 +65,11 @@ variable "security_group_ids" {
   type        = list(string)
   default     = []
   nullable    = false
+
+  validation {
+    condition     = alltrue([for id in var.security_group_ids : id != ""])
+    error_message = "security_group_ids contains an empty string: give the ids of your groups, or leave the argument out."
+  }
 }
 
 variable "egress_cidrs" {
@@ -176,10 +181,15 @@ variable "instance_type" {
   type        = string
   default     = "m7i.large"
   nullable    = false
+
+  validation {
+    condition     = var.instance_type != ""
+    error_message = "instance_type is empty: give a type such as \"m7i.large\", or leave the argument out."
+  }
 }
 
 variable "key_name" {
-  description = "An EC2 key pair for SSH as the image's login user (`admin` on Debian). null installs no key. Port 22 is closed: to open it, add a rule to the groups in the output `security_group_ids`."
+  description = "An EC2 key pair for SSH as the image's login user (`admin` on Debian). null or an empty string installs no key. Port 22 is closed: to open it, add a rule to the groups in the output `security_group_ids`."
   type        = string
   default     = null
 }

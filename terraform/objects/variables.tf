@@ -17,6 +17,11 @@ variable "clients" {
     condition     = alltrue([for cidr in var.clients.cidrs : can(cidrhost(cidr, 0))])
     error_message = "clients.cidrs must contain ranges such as \"10.0.0.0/16\" or \"fd00::/8\": correct ${join(", ", [for cidr in var.clients.cidrs : cidr if !can(cidrhost(cidr, 0))])}."
   }
+
+  validation {
+    condition     = alltrue([for id in var.clients.security_groups : id != ""])
+    error_message = "clients.security_groups contains an empty string: give the id of a security group, or remove that entry."
+  }
 }
 
 variable "dns" {
@@ -291,6 +296,11 @@ variable "role" {
   nullable = false
 
   validation {
+    condition     = var.role.name != ""
+    error_message = "role.name is empty: give the name of your own role, or leave role.name out, so that this module creates the role."
+  }
+
+  validation {
     condition     = var.role.name == null || var.role.permissions_boundary == null
     error_message = "role.permissions_boundary applies only to a role that this module creates: set it on your own role ${coalesce(var.role.name, "-")} yourself."
   }
@@ -360,5 +370,10 @@ variable "prometheus" {
   validation {
     condition     = var.prometheus == null ? true : length(setintersection(["metricsProvider.className", "metricsProvider.httpHost", "metricsProvider.httpPort"], var.properties)) == 0
     error_message = "prometheus: zkboot then writes metricsProvider.className, httpHost and httpPort itself: remove them from settings.zookeeper.extra."
+  }
+
+  validation {
+    condition     = var.prometheus == null ? true : alltrue([for id in var.prometheus.security_groups : id != ""])
+    error_message = "prometheus.security_groups contains an empty string: give the id of a security group, or remove that entry."
   }
 }

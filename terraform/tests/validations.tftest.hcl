@@ -115,6 +115,18 @@ run "eighth" {
   expect_failures = [var.adopting, var.launch_timeout, var.termination_timeout]
 }
 
+run "empty_strings" {
+  command = plan
+
+  variables {
+    instance_type      = ""
+    security_group_ids = [""]
+    kms_key_arn        = ""
+  }
+
+  expect_failures = [var.instance_type, var.security_group_ids, var.kms_key_arn]
+}
+
 run "a_name_of_another_zone" {
   command = plan
 

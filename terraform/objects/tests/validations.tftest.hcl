@@ -210,3 +210,18 @@ run "a_subnet_twice" {
 
   expect_failures = [var.observers]
 }
+
+run "empty_strings" {
+  command = plan
+
+  variables {
+    clients    = { security_groups = { kafka = "" } }
+    prometheus = { security_groups = { scraper = "" } }
+    role       = { name = "" }
+    ami        = { id = "" }
+    bucket     = { name = "" }
+    dns        = { name = "zk.orders.internal", zone_id = "" }
+  }
+
+  expect_failures = [var.clients, var.prometheus, var.role, var.ami, var.bucket, var.dns]
+}
