@@ -89,11 +89,6 @@ output "load_balancer_connect_string" {
   value       = local.balancer_entries
 }
 
-output "java_connect_string" {
-  description = "The former name of `load_balancer_connect_string`. Without `load_balancer`, it has the value of `dns_connect_string`."
-  value       = var.load_balancer ? local.balancer_entries : local.dns_entries
-}
-
 # Terraform prints the outputs by the alphabet, so this name puts it after the long ones. They cannot be hidden as `sensitive`:
 # that would spread to each configuration that uses them.
 output "what_next" {

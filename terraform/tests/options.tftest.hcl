@@ -251,7 +251,7 @@ run "with_everything_asked_for" {
   }
 
   assert {
-    condition     = output.connect_string == "zk.orders.internal:12181" && output.java_connect_string == "zk-1.orders.internal:12181,zk-2.orders.internal:12181,zk-3.orders.internal:12181" && length(aws_route53_record.soa) == 0 && length(aws_route53_zone.own) == 0
+    condition     = output.connect_string == "zk.orders.internal:12181" && output.dns_connect_string == "zk-1.orders.internal:12181,zk-2.orders.internal:12181,zk-3.orders.internal:12181" && length(aws_route53_record.soa) == 0 && length(aws_route53_zone.own) == 0
     error_message = "clients are told of the name"
   }
 
@@ -628,14 +628,13 @@ run "with_a_name_for_clients" {
   }
 
   assert {
-    condition     = output.connect_string == "${aws_lb.clients[0].dns_name}:12181" && output.java_connect_string == join(",", [for _ in range(3) : output.connect_string])
+    condition     = output.connect_string == "${aws_lb.clients[0].dns_name}:12181" && output.load_balancer_connect_string == join(",", [for _ in range(3) : output.connect_string])
     error_message = "clients connect to the load balancer"
   }
 
   assert {
     condition = (
       output.dns_connect_string == "zk-1.orders.internal:12181,zk-2.orders.internal:12181,zk-3.orders.internal:12181" &&
-      output.load_balancer_connect_string == output.java_connect_string &&
       flatten(regexall("Give Java and C .*\n  (.*)", output.what_next)) == [output.dns_connect_string] &&
       flatten(regexall("Give .*\n  (.*)", output.what_next)) == [output.dns_connect_string, output.load_balancer_connect_string]
     )

@@ -120,11 +120,6 @@ output "connect_string" {
   value       = module.zookeeper.connect_string
 }
 
-output "java_connect_string" {
-  description = "Kept for the stacks that read it. Take one of the connect strings above."
-  value       = module.zookeeper.java_connect_string
-}
-
 output "bucket" {
   description = "The bucket for the cluster record, the reports and the backups."
   value       = module.zookeeper.bucket

@@ -83,8 +83,3 @@ output "commands" {
   description = "Commands to copy."
   value       = module.zookeeper.commands
 }
-
-output "connect_string" {
-  description = "Kept for the stacks that read it. Take one of the connect strings above."
-  value       = module.zookeeper.java_connect_string
-}

@@ -46,8 +46,3 @@ output "commands" {
   description = "Commands to copy."
   value       = module.orders.commands
 }
-
-output "connect_string" {
-  description = "Kept for the stacks that read it. Take one of the connect strings above."
-  value       = module.orders.connect_string
-}
