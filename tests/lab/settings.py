@@ -26,8 +26,10 @@ FAST_SETTINGS = {
 }
 # Without TLS a server starts in half the time, so a group has it only with these settings.
 WITH_TLS = {"zookeeper": {"tls": Zookeeper().tls}}
+# For a scenario in which zkboot recovers by itself although writes may be lost, or in which another rule must prevent that.
+ALLOW_LOSS = {"ensemble": {"require_lossless": False}}
 # For a scenario about the choice that is left to an operator, and for one about what a backup alone holds.
-NO_AUTO_RESTORE = {"ensemble": {"auto_restore": 0}}
+NO_AUTO_RESTORE = {"ensemble": {"auto_restore": 0, "require_lossless": False}}
 NO_STREAM = {"backup": {"stream": "off"}}
 # For a scenario that an extra election or an abandoned server start would change. Both can happen on a busy machine.
 LONG_TIMEOUTS = {"zookeeper": {"sync_limit": 20}, "timing": {"start_limit": 120, "ask_timeout": 5}}

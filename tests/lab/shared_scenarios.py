@@ -12,14 +12,7 @@ from tests.lab.scenario_helpers import (
     wait_serving_after_restart,
     watch_launches,
 )
-from tests.lab.survivors import (
-    RESEED_LOG_PATTERN,
-    cut_power_one_by_one,
-    have_all_reported,
-    terminate_without_replacement,
-    wait_for_replacements,
-    wait_for_reseed_summary,
-)
+from tests.lab.survivors import answer_halt, cut_power_one_by_one, have_all_reported
 from zkboot.errors import EXIT_DONE
 
 
@@ -127,18 +120,20 @@ def three_to_five_and_two_of_five_terminated_at_once_and_back_to_three(zk: Group
 
 
 def a_majority_is_terminated(zk: Group) -> None:
+    """Lose two members without a shutdown. Nothing proves that the survivor has every write, so an operator must go on."""
     survivor, *gone = zk.living
     generation = read_cluster_record(zk)["generation"]
     zk.wait_until(lambda: have_all_reported(zk, zk.living), "each has reported its data")
     with assert_no_write_lost(zk) as ledger, ledger.event("majority terminated"):
         cut_power_one_by_one(ledger, zk.region, gone)
-        with expect_log_line(zk.region, RESEED_LOG_PATTERN, survivor):
-            terminate_without_replacement(zk.region, gone)
+        with expect_log_line(zk.region, "halted: too few voters", survivor, deadline=LONG_TIMEOUT_SECONDS):
+            for machine in gone:
+                zk.region.lose(machine)
+        assert read_cluster_record(zk)["generation"] == generation and survivor.answer() is None
+        assert answer_halt(zk) == "reseed"
         ledger.wait_writing(LONG_TIMEOUT_SECONDS)
-        wait_for_replacements(zk, 3, generation + 1)
-    reseed = wait_for_reseed_summary(survivor, zk.region)
-    assert reseed.others.keys() == {machine.instance_id for machine in gone}, "the sentence names who is lost"
-    assert all(how.startswith("is terminated, last reported 0x") for how in reseed.others.values()), reseed
+        zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
+    assert_generation_created(zk, generation + 1)
 
 
 def all_are_terminated(zk: Group) -> None:

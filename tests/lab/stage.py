@@ -10,6 +10,7 @@ from tests.lab.ledger import Ledger
 from tests.lab.network import Network
 from tests.lab.region import Region
 from tests.lab.scenario_helpers import StepFaults
+from tests.lab.settings import deep_merge
 
 # EC2 lists terminated instances for an hour, and the record lists the former holders of server ids. After a hundred other
 # scenarios, each cycle would have to check all of them.
@@ -20,7 +21,8 @@ class Stage:
     """The stage opens the regions for the scenarios.
 
     `region()` returns a new region, on loopback if no network is given. `three()` returns an ensemble of three: the former
-    scenario's, if it is healthy and has used only a few machines. `settings` change the lab's own settings of the machines.
+    scenario's, if it is healthy, has the same settings, and has used only a few machines. `settings` change the lab's own
+    settings of the machines.
     """
 
     def __init__(self, settings: Mapping[str, Any] | None = None) -> None:
@@ -28,6 +30,7 @@ class Stage:
         self.ledgers: list[Ledger] = []  # of the ensemble that the scenarios share
         self._region: Region | None = None
         self._three: Group | None = None
+        self._settings_of_three: Mapping[str, Any] = {}
 
     def region(self, network: Network | None = None) -> Region:
         """Open a new region. Raises NotPossibleHere if the machine or the user cannot make this network."""
@@ -37,9 +40,11 @@ class Stage:
         self._region = region
         return region
 
-    def three(self) -> Group:
-        if self._three is None or len(self._three.machines) > MAX_MACHINES:
-            self._three = self.region().group(size=3, environment=StepFaults(), settings=self.settings)
+    def three(self, more_settings: Mapping[str, Any] | None = None) -> Group:
+        settings = deep_merge(self.settings, more_settings or {})
+        if self._three is None or len(self._three.machines) > MAX_MACHINES or settings != self._settings_of_three:
+            self._three = self.region().group(size=3, environment=StepFaults(), settings=settings)
+            self._settings_of_three = settings
         self._three.scale(3)
         try:
             self._three.wait_serving(3)

@@ -25,9 +25,11 @@ from tests.lab.scenario_helpers import (
     read_reports,
     wait_for_log_line,
 )
+from zkboot.errors import EXIT_DONE, EXIT_HALTED
 
 SESSION_ERRORS = (KazooException, KazooTimeoutError)  # an election may end a session at any moment
 RESEED_LOG_PATTERN = r"has the newest data, 0x\w+ of epoch \d+ on its disk: it starts the next generation"
+OFFERED_COMMAND_PATTERN = re.compile(r"`zkboot ((?:reseed|restore|create)[^`]*)`(?: on (i-\w+))?")
 
 
 def create_reported_ensemble(region: Region, size: int, **options: Any) -> Group:
@@ -73,6 +75,23 @@ def wait_for_replacements(zk: Group, size: int, generation: int) -> None:
     zk.region.no_capacity()
     zk.wait_serving(size, LONG_TIMEOUT_SECONDS)
     assert_generation_created(zk, generation)
+
+
+def answer_halt(zk: Group) -> str:
+    """Wait until `zkboot status` reports a halt, and type the one command that it names. Returns that command."""
+
+    def find_halt() -> tuple[Machine, str] | None:
+        statuses = ((machine, machine.zkboot("status")) for machine in zk.living if machine.on and machine.said("halted:"))
+        return next(((machine, done.stdout) for machine, done in statuses if done.returncode == EXIT_HALTED), None)
+
+    halted, status = zk.wait_until(find_halt, "`zkboot status` reports a halt", LONG_TIMEOUT_SECONDS)
+    offered = OFFERED_COMMAND_PATTERN.findall(status)
+    assert len(offered) == 1 and "ensemble.require_lossless forbids" in status, status
+    command, instance_id = offered[0]
+    machine = zk.machines[instance_id] if instance_id else halted
+    done = machine.zkboot(*command.split(), "--confirm", zk.plan.cluster, timeout=LONG_TIMEOUT_SECONDS)
+    assert done.returncode == EXIT_DONE, done.stdout
+    return str(command)
 
 
 def wait_for_first_at_step(zk: Group, first: Machine, second: Machine, what: str) -> tuple[Machine, Machine]:

@@ -8,6 +8,7 @@ import pytest
 
 from tests.lab.group import Group
 from tests.lab.region import Region
+from tests.lab.settings import ALLOW_LOSS
 from tests.lab.stage import Stage
 
 
@@ -30,11 +31,17 @@ def zk(stage: Stage) -> Group:
     return stage.three()
 
 
+@pytest.fixture
+def lossy_zk(stage: Stage) -> Group:
+    """Like `zk`, but the ensemble recovers by itself even if writes may be lost."""
+    return stage.three(ALLOW_LOSS)
+
+
 def pytest_collection_modifyitems(items: list[Any]) -> None:
     """Run the stories that share an ensemble one after the other, so that the ensemble is created only once."""
     for folder in {item.path.parent for item in items if item.path.is_relative_to(Path(__file__).parent)}:
         here = [item for item in items if item.path.parent == folder]
-        ordered = iter(sorted(here, key=lambda item: "zk" not in item.fixturenames))
+        ordered = iter(sorted(here, key=lambda item: ("zk" not in item.fixturenames, "lossy_zk" not in item.fixturenames)))
         items[:] = [next(ordered) if item.path.parent == folder else item for item in items]
 
 

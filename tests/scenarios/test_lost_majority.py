@@ -23,12 +23,16 @@ from tests.lab.scenario_helpers import (
     wait_for_full_check,
     wait_for_log_line,
 )
+from tests.lab.settings import ALLOW_LOSS
 from tests.lab.survivors import (
+    RESEED_LOG_PATTERN,
     create_reported_ensemble,
     cut_power_one_by_one,
+    have_all_reported,
     quarantined_zxids,
     terminate_without_replacement,
     wait_for_replacements,
+    wait_for_reseed_summary,
 )
 from tests.tools.crash.damage import damage
 
@@ -37,13 +41,30 @@ def test_a_majority_is_terminated(zk: Group) -> None:
     shared_scenarios.a_majority_is_terminated(zk)
 
 
+@pytest.mark.slow
+def test_the_survivor_reseeds_by_itself_if_a_loss_is_allowed(lossy_zk: Group) -> None:
+    zk = lossy_zk
+    survivor, *gone = zk.living
+    generation = read_cluster_record(zk)["generation"]
+    zk.wait_until(lambda: have_all_reported(zk, zk.living), "each has reported its data")
+    with assert_no_write_lost(zk) as ledger, ledger.event("majority terminated"):
+        cut_power_one_by_one(ledger, zk.region, gone)
+        with expect_log_line(zk.region, RESEED_LOG_PATTERN, survivor):
+            terminate_without_replacement(zk.region, gone)
+        ledger.wait_writing(LONG_TIMEOUT_SECONDS)
+        wait_for_replacements(zk, 3, generation + 1)
+    reseed = wait_for_reseed_summary(survivor, zk.region)
+    assert reseed.others.keys() == {machine.instance_id for machine in gone}, "the sentence names who is lost"
+    assert all(how.startswith("is terminated, last reported 0x") for how in reseed.others.values()), reseed
+
+
 @pytest.mark.long
 def test_a_survivors_disk_is_damaged_beneath_its_running_server(region: Region) -> None:
     """The damaged server can no longer lead or vote, but goes on running. The others do not wait for it.
 
     It reads its files up to the damage, again and again. With a few megabytes before the damage, that looks like progress.
     """
-    zk = create_reported_ensemble(region, 3)
+    zk = create_reported_ensemble(region, 3, settings=ALLOW_LOSS)
     lost, rotten, whole = zk.living
     with ensemble.client(rotten.address) as session:
         for _ in range(3):
@@ -66,8 +87,9 @@ def test_a_survivors_disk_is_damaged_beneath_its_running_server(region: Region) 
 
 
 @pytest.mark.long
-def test_a_majority_is_stopped_not_terminated(zk: Group) -> None:
+def test_a_majority_is_stopped_not_terminated(lossy_zk: Group) -> None:
     """The stopped members may come back, so nothing is changed."""
+    zk = lossy_zk
     staying, *off = zk.living
     before, aside = read_cluster_record(zk), quarantined_zxids(staying)
     with assert_no_write_lost(zk):
@@ -84,7 +106,7 @@ def test_a_majority_is_stopped_not_terminated(zk: Group) -> None:
 
 @pytest.mark.slow
 def test_all_disks_are_wiped_at_once_without_a_backup(region: Region) -> None:
-    zk = create_reported_ensemble(region, 3)
+    zk = create_reported_ensemble(region, 3, settings=ALLOW_LOSS)
     machines, before = zk.living, read_cluster_record(zk)
     for machine in machines:
         machine.power_cut()
@@ -100,7 +122,8 @@ def test_all_disks_are_wiped_at_once_without_a_backup(region: Region) -> None:
 
 
 @pytest.mark.long
-def test_a_leftover_proposal_names_dead_members(zk: Group) -> None:
+def test_a_leftover_proposal_names_dead_members(lossy_zk: Group) -> None:
+    zk = lossy_zk
     survivor, *gone = zk.living
     generation = read_cluster_record(zk)["generation"]
     with assert_no_write_lost(zk) as ledger:

@@ -27,6 +27,7 @@ from zkboot.policy.terms import (
 
 # The rows that wait for another instance while there is no quorum.
 ROWS_AWAITING_A_PEER = ("await_seed", "await_election", "await_reports", "reseed", "restore")
+KEPT_FOR_LAST_WRITES = "the last writes may be only there (ensemble.require_lossless)"
 STOPPED_STATES = ("stopping", "stopped")
 START_LIMITS_PER_BOOT = 5  # an instance counts as booting for so many times `timing.start_limit` after EC2 has started it
 
@@ -71,7 +72,7 @@ def decide_for_waiting_node(view: ClusterView, decision: Decision) -> Decision:
     if not list_hosts_at_risk(view):
         return decision if decision.name == "await_seed" else with_obstacle(view, decision, obstacle)
     if view.observation.limits.require_lossless:
-        return keep_dead_hosts(view, decision, "ensemble.require_lossless is set")
+        return keep_dead_hosts(view, decision, KEPT_FOR_LAST_WRITES)
     return keep_dead_hosts_if_lasting(view, decision, obstacle)
 
 
@@ -80,7 +81,7 @@ def decide_during_command(view: ClusterView, decision: Decision) -> Decision:
     if view.observation.pause_notice:
         return keep_dead_hosts(view, decision, "the cluster is paused")
     if view.observation.limits.require_lossless:
-        return keep_dead_hosts(view, decision, "ensemble.require_lossless is set")
+        return keep_dead_hosts(view, decision, KEPT_FOR_LAST_WRITES)
     return decision._replace(pausable=bool(list_hosts_at_risk(view)))
 
 

@@ -27,24 +27,33 @@ from zkboot.policy.row_helpers import (
 )
 from zkboot.policy.terms import election_rank
 
+STOP_APPLICATIONS_FIRST = "stop the applications that must not see older data, such as Kafka, and then "
+
 
 def halt_with_recovery_choices(view: ClusterView) -> Decision:
     """Halt, and list the commands that an operator can choose from, each with the data from which it continues."""
     lost_voters = [describe_last_known_data(view, v) for v in view.newest_known_voters if view.voter_is_lost(v)]
     lost = "; ".join(lost_voters or ["every disk of the generation"]) + describe_non_voter_reports(view)
-    lacks_proof = view.observation.limits.require_lossless and recovery_may_lose_writes(view)
-    cause = ", ensemble.require_lossless forbids a recovery that may lose writes" if lacks_proof else ""
+    cause = ", ensemble.require_lossless forbids a recovery that may lose writes" if lacks_required_proof(view) else ""
     return make_halt_decision(
         f"too few voters of cluster {view.observation.cluster} remain (lost: {lost}){cause}",
         *list_recovery_choices(view),
     )
 
 
+def lacks_required_proof(view: ClusterView) -> bool:
+    return view.observation.limits.require_lossless and recovery_may_lose_writes(view)
+
+
 def list_recovery_choices(view: ClusterView) -> Iterator[str]:
-    """Yield the choices that lose nothing, and then the other choices, those with the newest data first."""
+    """Yield the choices that lose nothing, and then the other choices, those with the newest data first.
+
+    If current data is left, and only the proof is missing, the operator has to accept the loss, but not to compare choices. So
+    no command is offered that would lose more.
+    """
     backup = view.newest_backup
     if backup is not None and backup.stream_read_error:
-        yield f"give the instances' role its rights back, and zkboot goes on by itself: {backup.stream_read_error}"
+        yield f"give the instances' role its rights back, because the stream may have later writes: {backup.stream_read_error}"
     if adoption := advise_adoption(view, "if "):
         yield adoption
     restore = [describe_restore_choice(view, backup)] if backup is not None else []
@@ -54,6 +63,10 @@ def list_recovery_choices(view: ClusterView) -> Iterator[str]:
         f"`zkboot reseed` on {instance_id} continues from its data ({zxid:#x} of epoch {epoch}), {MAY_LOSE_WRITES}"
         for (epoch, zxid), instance_id, _ in view.ranked_survivor_data[:1]
     ]
+    newest = restore if backup_is_newer_than_survivors(view) else reseed
+    if newest and lacks_required_proof(view):
+        yield from (STOP_APPLICATIONS_FIRST + choice for choice in (*from_copy, *newest))
+        return
     replaced = list(describe_choices_of_replaced_generations(view))
     from_former_location = [f"if {ADVICE_ON_MOVED_BACKUPS}"] if backups_may_have_moved(view) else []
     if newest_backup_is_lossless(view):

@@ -174,9 +174,10 @@ class Ensemble(NamedTuple):
         bool,
         Rule(
             "whether zkboot recovers from a lost majority by itself only if it can prove that no write was lost. Without that "
-            "proof it then halts, and delays the termination of dead hosts, which may have the last writes"
+            "proof it halts, and keeps dead hosts, which may have the last writes. With false, it continues from the newest "
+            "data instead, which suits only locks and registrations"
         ),
-    ] = False
+    ] = True
 
 
 class Zookeeper(NamedTuple):

@@ -62,6 +62,8 @@ class Simulation(Scheduler):
         self.tick = 0.25  # seconds between two updates of all servers and the group
         names = {"cluster": "c", "aws.bucket": "bucket", "aws.group": "group", "ensemble.max_voters": str(max_voters)}
         names["ensemble.auto_restore"] = "0"  # see `backups.allow_auto_restore`
+        # A test of any other safeguard would pass without that safeguard, if this setting forbade the recovery anyway.
+        names["ensemble.require_lossless"] = "false"  # see `require_lossless`
         self.settings: Any = load_settings(tuple((names | FAST_SETTINGS | dict(given or {})).items()))
         self.bucket = Bucket(lambda: self.now)
         self.fleet = Fleet(lambda: self.now, self._launched, self._ended)

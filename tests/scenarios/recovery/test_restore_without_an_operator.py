@@ -19,8 +19,8 @@ from tests.lab.scenario_helpers import (
     read_cluster_record,
     wait_for_log_line,
 )
-from tests.lab.settings import NO_AUTO_RESTORE
-from tests.lab.survivors import create_reported_ensemble, list_ledger_znodes
+from tests.lab.settings import ALLOW_LOSS, NO_AUTO_RESTORE
+from tests.lab.survivors import answer_halt, create_reported_ensemble, list_ledger_znodes
 from tests.tools.apps.lab import applications_stay_correct
 
 SLOW_MIB = 12  # a slow bucket sends an eighth of a MiB a second
@@ -30,8 +30,21 @@ def test_all_instances_are_terminated_and_no_write_is_lost(zk: Group) -> None:
     shared_scenarios.all_are_terminated(zk)
 
 
+@pytest.mark.slow
+def test_after_all_disks_are_lost_nothing_serves_until_an_operator_types_one_command(zk: Group) -> None:
+    generation = read_cluster_record(zk)["generation"]
+    _, held = write_and_back_up_znodes(zk)
+    for machine in zk.living:
+        zk.region.lose(machine)
+    assert answer_halt(zk).startswith("restore")
+    zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
+    assert_generation_created(zk, generation + 1)
+    assert held <= list_ledger_znodes(zk)
+
+
 @pytest.mark.parametrize("loss", [pytest.param("disks", marks=pytest.mark.long), "machines"])
-def test_all_is_lost_and_a_backup_is_restored_unasked(zk: Group, loss: str) -> None:
+def test_all_is_lost_and_a_backup_is_restored_unasked(lossy_zk: Group, loss: str) -> None:
+    zk = lossy_zk
     generation, refused = read_cluster_record(zk)["generation"], list(zk.region.gateway.refused)
     with applications_stay_correct(zk) if loss == "disks" else nullcontext():  # the demo judges lost machines
         _, held = write_and_back_up_znodes(zk)
@@ -50,7 +63,7 @@ def test_all_is_lost_and_a_backup_is_restored_unasked(zk: Group, loss: str) -> N
 @pytest.mark.long
 def test_a_restore_that_takes_longer_than_the_group_waits_keeps_it_waiting(region: Region) -> None:
     """The downloading seed and the nodes that wait for it extend the group's waiting time again and again."""
-    zk = create_reported_ensemble(region, 3)
+    zk = create_reported_ensemble(region, 3, settings=ALLOW_LOSS)
     _, held = write_and_back_up_znodes(zk, more=SLOW_MIB)
     with region.slow(TARBALL_SUFFIX) as slow:
         for machine in zk.living:
@@ -103,7 +116,7 @@ def test_the_bucket_denies_in_the_middle_of_a_restore(region: Region) -> None:
 
     The seed waits, names the missing permission, and continues by itself.
     """
-    zk = create_reported_ensemble(region, 3)
+    zk = create_reported_ensemble(region, 3, settings=ALLOW_LOSS)
     _, held = write_and_back_up_znodes(zk, more=SLOW_MIB)
     with region.slow(TARBALL_SUFFIX) as slow:
         lose_all_disks(zk)

@@ -54,7 +54,7 @@ def test_the_least_settings_are_the_cluster_and_its_bucket() -> None:
     assert (loaded.backup.bucket, loaded.backup.prefix) == ("demo-bucket", "backups/demo/")
     assert loaded.max_stale_role_seconds == 14.0
     assert loaded.build_policy_limits() == Limits(
-        auto_restore=3600, lossless_restore_at_any_age=True, replace_after=1800, backups=True
+        auto_restore=3600, lossless_restore_at_any_age=True, replace_after=1800, backups=True, require_lossless=True
     )
 
 
@@ -97,6 +97,7 @@ def test_a_file_gives_every_type(write) -> None:
         lossless_restore_at_any_age=True,
         replace_after=1800,
         backups=True,
+        require_lossless=True,
         ports=Ports(quorum=12888),
     )
 
