@@ -8,8 +8,8 @@ from tests.lab.machines import Machine
 from tests.lab.region import Region
 from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, newest_machine, wait_for_log_line
 from tests.lab.tls import read_super_password
-from zkboot.restore import live_subtree
-from zkboot.restore.subtree_diff import THROWAWAY_CHILD, ZnodeChange
+from zkboot.subtree import live_znodes
+from zkboot.subtree.diff import THROWAWAY_CHILD, PlannedChange
 from zkboot.zookeeper.file_formats.transactions import TTL_OWNER_FLAG
 from zkboot.zookeeper.protocol import client_session
 
@@ -22,7 +22,7 @@ def make_member_with_lease(region: Region) -> Group:
     zk = region.group(1, settings=WITH_PROPERTY)
     zk.wait_serving(1)
     with client_session.open_session(zk.leader().address, 2181, 15, read_super_password(zk)) as session:
-        live_subtree.commit_transaction(session, [ZnodeChange("/lease", LEASE, None)])
+        live_znodes.commit_transaction(session, [PlannedChange("/lease", LEASE, None)])
     return zk
 
 

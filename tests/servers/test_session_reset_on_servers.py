@@ -20,9 +20,10 @@ from tests.lab.stream import (
 from tests.servers.backup.ensemble import client
 from zkboot.backup.repository import BackupRepository
 from zkboot.model import Configuration, DiskState, Mode
-from zkboot.restore import drill, live_subtree
-from zkboot.restore.subtree_diff import THROWAWAY_CHILD, ZnodeChange
+from zkboot.restore import drill
 from zkboot.settings.keys import Backup
+from zkboot.subtree import live_znodes
+from zkboot.subtree.diff import THROWAWAY_CHILD, PlannedChange
 from zkboot.zookeeper.data import session_reset
 from zkboot.zookeeper.file_formats.transactions import TTL_OWNER_FLAG
 from zkboot.zookeeper.protocol import client_session
@@ -62,10 +63,10 @@ def test_clients_are_told_and_numbers_go_on(tmp_path: Path, monkeypatch: pytest.
         machine.create()
         settings = machine.settings._replace(backup=Backup(prefix=BACKUPS_PREFIX, bucket="bucket"))
         with client_session.open_session(machine.address, 2181, 15, PASSWORD) as session:
-            live_subtree.commit_transaction(
+            live_znodes.commit_transaction(
                 session,
                 [
-                    ZnodeChange(
+                    PlannedChange(
                         "/ttl",
                         THROWAWAY_CHILD._replace(stat=THROWAWAY_CHILD.stat._replace(ephemeral_owner=TTL_OWNER_FLAG + 10**7)),
                         None,

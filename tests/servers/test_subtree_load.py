@@ -9,8 +9,8 @@ import pytest
 
 from tests.lab import ensemble
 from tests.lab.servers import PASSWORD, Machine, open_machines
-from zkboot.restore import live_subtree, subtree_diff, subtree_load, subtree_restore
-from zkboot.restore.subtree_diff import THROWAWAY_CHILD as EMPTY
+from zkboot.subtree import diff, live_ensemble, live_znodes, server_load, writer
+from zkboot.subtree.diff import THROWAWAY_CHILD as EMPTY
 from zkboot.zookeeper.protocol import client_session
 
 JVM_FLAGS = ("-XX:+UseG1GC", "-XX:+PrintClassHistogram")
@@ -35,29 +35,29 @@ def test_a_table_with_high_counters_comes_back(
     partition = EMPTY._replace(stat=EMPTY.stat._replace(children_ever_created=COUNTER))
     then = {"/table": EMPTY, "/table/block_numbers": EMPTY} | {f"/table/large-{number}": LARGE for number in range(20)}
     then |= {f"/table/block_numbers/{number}": partition for number in range(partitions)}
-    plan = subtree_diff.plan_subtree_restore(then, {}, delete_newer=False)
+    plan = diff.plan_subtree_restore(then, {}, delete_newer=False)
     with open_machines(tmp_path, 3, heap=heap, tick_time=1500, jvm_flags=JVM_FLAGS) as (leader, *followers):
         leader.create()
         for follower in followers:
             follower.join(leader)
-        capacity = subtree_load.read_server_capacity(leader.settings, leader.address)
+        capacity = server_load.read_server_capacity(leader.settings, leader.address)
         heaps = [measure_live_heap(leader)]
-        commit_empty_transactions = live_subtree.commit_empty_transactions
+        commit_empty_transactions = live_znodes.commit_empty_transactions
 
         def measure_at_peak(session: client_session.Session, count: int) -> None:
             if count:
                 heaps.append(measure_live_heap(leader))
             commit_empty_transactions(session, count)
 
-        monkeypatch.setattr(live_subtree, "commit_empty_transactions", measure_at_peak)
-        living = subtree_restore.LiveEnsemble(
+        monkeypatch.setattr(live_znodes, "commit_empty_transactions", measure_at_peak)
+        living = live_ensemble.LiveEnsemble(
             lambda: client_session.open_session(leader.address, 2181, 60, PASSWORD), 1_000_000, capacity=capacity
         )
         with ensemble.client(followers[0].address, 30) as other:
             other.create("/lock", ephemeral=True)
-            subtree_restore.apply_subtree_plan(living, plan, print)
+            writer.apply_subtree_plan(living, plan, print)
             growth = max(*heaps, measure_live_heap(leader)) - heaps[0] - 20 * len(LARGE.data)
-            print(f"{subtree_load.describe_cost(plan)} The leader's heap grew by {growth >> 20} MiB besides the data.")
+            print(f"{server_load.describe_cost(plan)} The leader's heap grew by {growth >> 20} MiB besides the data.")
             assert growth <= capacity.heap_bytes / 10
             for number in range(partitions):
                 assert other.create(f"/table/block_numbers/{number}/", sequence=True).endswith(f"/{COUNTER:010}")

@@ -13,12 +13,14 @@ from kazoo.security import OPEN_ACL_UNSAFE, make_digest_acl
 from tests.lab import ensemble
 from tests.lab.servers import PASSWORD, Machine, open_machines
 from zkboot.backup import progress
+from zkboot.cli import subtree_output
 from zkboot.errors import EndedBySignal, StaleState, UsageError, ZkbootError
 from zkboot.operator.preconditions import CommandRefused
-from zkboot.restore import live_subtree, subtree_restore, undo_commands, znode_deletion
-from zkboot.restore.subtree_diff import SubtreePlan, ZnodeChange
-from zkboot.restore.subtree_restore import LiveEnsemble, PastSubtree, validate_path
 from zkboot.stream import point_in_time
+from zkboot.subtree import deletion, live_znodes, planner, reversal, writer
+from zkboot.subtree.diff import PlannedChange, SubtreePlan
+from zkboot.subtree.live_ensemble import LiveEnsemble
+from zkboot.subtree.planner import PastSubtree, validate_path
 from zkboot.zookeeper.file_formats import data_files, log_blocks, transactions, txnlog
 from zkboot.zookeeper.file_formats.transactions import CONTAINER_OWNER, TTL_OWNER_FLAG, Acl
 from zkboot.zookeeper.file_formats.znode_tree import Stat, Subtree, Znode
@@ -61,7 +63,7 @@ def compare(server: Machine, then: Mapping[str, Znode], path: str, delete_newer:
     def past(top: str) -> PastSubtree:
         return PastSubtree({name: znode for name, znode in then.items() if f"{name}/".startswith(f"{top}/")}, 7, 0.0, "", "")
 
-    return subtree_restore.compare_with_past(living(server), past, path, delete_newer).plan
+    return planner.compare_with_past(living(server), past, path, delete_newer).plan
 
 
 def lasting(znodes: Mapping[str, Znode], top: str) -> dict[str, tuple[object, ...]]:
@@ -85,7 +87,7 @@ def test_a_deleted_subtree_is_back_as_it_was_and_nothing_else_changed(server: Ma
         with living(server).open_session() as session:
             for name, owner in (("container", CONTAINER_OWNER), ("ttl", HOUR)):
                 kind = Znode(b"", ANYBODY, Stat(0, 0, 0, 0, 0, 0, 0, owner, 0))
-                live_subtree.commit_transaction(session, [ZnodeChange(f"/configs/app/{name}", kind, None)])
+                live_znodes.commit_transaction(session, [PlannedChange(f"/configs/app/{name}", kind, None)])
         then = tree(server)
         assert {then[f"/configs/app/{name}"].kind for name in ("container", "ttl", "lock")} == {"container", "ttl", "ephemeral"}
         app.delete("/configs", recursive=True)
@@ -93,7 +95,7 @@ def test_a_deleted_subtree_is_back_as_it_was_and_nothing_else_changed(server: Ma
         before = tree(server)
         plan = compare(server, then, "/configs/app")
         assert plan.creations[0].path == "/configs" and not plan.data_changes + plan.deletions
-        subtree_restore.apply_subtree_plan(living(server, SMALL), plan, print)
+        writer.apply_subtree_plan(living(server, SMALL), plan, print)
         after = tree(server)
         assert lasting(after, "/configs/app") == lasting(then, "/configs/app")
         assert after["/configs"].data == b"above"
@@ -128,12 +130,12 @@ def test_what_came_later_stays_or_goes_and_changed_data_and_acls_are_back(server
         app.set_acls("/limits", OPEN_ACL_UNSAFE)
         app.create("/limits/new/deep", b"2", makepath=True)
         app.create("/limits/held/lock", b"", ephemeral=True, makepath=True)
-        subtree_restore.apply_subtree_plan(living(server), compare(server, then, "/limits"), print)
+        writer.apply_subtree_plan(living(server), compare(server, then, "/limits"), print)
         assert app.get("/limits")[0] == b"10" and app.get_acls("/limits")[0] == [OWNER]
         assert app.exists("/limits/new/deep")
         plan = compare(server, then, "/limits", delete_newer=True)
         assert plan.kept_paths == ("/limits/held",), "a client's session needs it"
-        subtree_restore.apply_subtree_plan(living(server), plan, print)
+        writer.apply_subtree_plan(living(server), plan, print)
         assert sorted(app.get_children("/limits")) == ["held", "old"]
 
 
@@ -158,7 +160,7 @@ def test_a_client_that_is_faster_wins_and_nothing_is_written(server: Machine, ag
             app.set(f"{top}/b", b"newest")
         before = tree(server)
         with pytest.raises(StaleState, match=f"{top}/b was changed by a client meanwhile: nothing was done"):
-            subtree_restore.apply_subtree_plan(living(server), plan, print)
+            writer.apply_subtree_plan(living(server), plan, print)
         assert lasting(tree(server), "") == lasting(before, ""), "ACLs and data are those of the clients"
 
 
@@ -169,9 +171,9 @@ def test_a_transaction_checks_by_itself_what_a_client_does_at_the_last_moment(se
         app.set("/last/a", b"new")
         now = tree(server)["/last/a"]
         app.set("/last/a", b"newest")
-        changes = [ZnodeChange("/last/b", then, None), ZnodeChange("/last/a", then, now)]
+        changes = [PlannedChange("/last/b", then, None), PlannedChange("/last/a", then, now)]
         with living(server).open_session() as session, pytest.raises(StaleState, match="/last/a was changed by a client"):
-            live_subtree.commit_transaction(session, changes)
+            live_znodes.commit_transaction(session, changes)
         assert app.get_children("/last") == ["a"] and app.get("/last/a")[0] == b"newest"
 
 
@@ -188,16 +190,16 @@ def test_no_number_is_drawn_twice_not_even_while_the_command_is_interrupted(serv
         app.set("/drawn", b"version 1")
         then = tree(server)
         app.delete("/drawn")
-        said = " ".join(subtree_restore.describe_side_effects(compare(server, then, "/drawn")))
+        said = " ".join(subtree_output.describe_side_effects(compare(server, then, "/drawn")))
         assert "begin again at 0" in said and "This takes 51 writes" in said and "50 of these writes" in said
         for _ in range(2):
             with pytest.raises(EndedBySignal) as ended, progress.call_on_progress(end):
-                subtree_restore.apply_subtree_plan(living(server, SMALL), compare(server, then, "/drawn"), print)
+                writer.apply_subtree_plan(living(server, SMALL), compare(server, then, "/drawn"), print)
             assert "may not create children of /drawn yet" in ended.value.remaining_work
             with pytest.raises(NoAuthError):
                 app.create("/drawn/n-", sequence=True)
         assert compare(server, then, "/drawn").counter_increment_count == 23, "each run continues the one before"
-        subtree_restore.apply_subtree_plan(living(server, SMALL), compare(server, then, "/drawn"), print)
+        writer.apply_subtree_plan(living(server, SMALL), compare(server, then, "/drawn"), print)
         assert compare(server, then, "/drawn").is_empty and not app.get_children("/drawn")
         assert app.create("/drawn/n-", sequence=True) == "/drawn/n-0000000025"
 
@@ -216,7 +218,7 @@ def test_past_data_is_never_readable_under_a_later_acl_not_even_if_the_command_i
             app.set_acls(path, OPEN_ACL_UNSAFE)
         for _ in range(3):  # each run is ended after its first request
             with pytest.raises(EndedBySignal), progress.call_on_progress(end):
-                subtree_restore.apply_subtree_plan(living(server), compare(server, then, "/secrets"), print)
+                writer.apply_subtree_plan(living(server), compare(server, then, "/secrets"), print)
             for path in paths:
                 with suppress(NoAuthError):
                     assert stranger.get(path)[0] == b"public"
@@ -228,28 +230,28 @@ def test_a_deletion_and_its_undo_name_the_ephemeral_znodes(server: Machine, monk
         for path in ("/kafka/ids/1", "/kafka/controller"):
             broker.create(path, ephemeral=True, makepath=True)
         container = Znode(b"", ANYBODY, Stat(0, 0, 0, 0, 0, 0, 0, CONTAINER_OWNER, 0))
-        live_subtree.commit_transaction(session, [ZnodeChange("/kafka/locks", container, None)])
+        live_znodes.commit_transaction(session, [PlannedChange("/kafka/locks", container, None)])
         past = PastSubtree(tree(server), 7, 0.0, "", "")
-        assert not subtree_restore.compare_with_past(living(server), lambda top: past, "/kafka", False).missing_ephemerals
-        assert "among them: 2. Ephemeral znodes do not come back" in znode_deletion.describe_ephemerals(
-            znode_deletion.survey_subtree(session, "/kafka")
+        assert not planner.compare_with_past(living(server), lambda top: past, "/kafka", False).missing_ephemerals
+        assert "among them: 2. Ephemeral znodes do not come back" in deletion.describe_ephemerals(
+            deletion.survey_subtree(session, "/kafka")
         )
-        monkeypatch.setattr(znode_deletion, "MAX_SURVEYED_ZNODES", 1)
-        assert "the rest may have more" in znode_deletion.describe_ephemerals(znode_deletion.survey_subtree(session, "/kafka"))
-        assert znode_deletion.delete_subtree(session, "/kafka", print) == 2
+        monkeypatch.setattr(deletion, "MAX_SURVEYED_ZNODES", 1)
+        assert "the rest may have more" in deletion.describe_ephemerals(deletion.survey_subtree(session, "/kafka"))
+        assert deletion.delete_subtree(session, "/kafka", print) == 2
 
         rival.create("/kafka/controller", ephemeral=True, makepath=True)
-        comparison = subtree_restore.compare_with_past(living(server), lambda top: past, "/kafka", False)
+        comparison = planner.compare_with_past(living(server), lambda top: past, "/kafka", False)
         missing = dict.fromkeys(["/kafka/controller", "/kafka/ids/1"], hex(broker.client_id[0]))
-        assert json.loads(subtree_restore.format_comparison_json(comparison))["missing_ephemerals"] == missing
-        assert all(f"leave out {path} " in subtree_restore.format_comparison(comparison) for path in missing)
-        result = subtree_restore.describe_result(comparison)
+        assert json.loads(subtree_output.format_comparison_json(comparison))["missing_ephemerals"] == missing
+        assert all(f"leave out {path} " in subtree_output.format_comparison(comparison) for path in missing)
+        result = subtree_output.describe_result(comparison)
         assert "is back" not in result and result.endswith("restart their clients")
 
 
 def test_the_run_that_finishes_a_deletion_also_prints_the_undo_of_its_beginning(server: Machine) -> None:
     def begin() -> list[int]:
-        said = " ".join(undo_commands.begin_deletion(session, znode_deletion.read_subtree(session, "/jobs")))
+        said = " ".join(reversal.begin_deletion(session, deletion.read_subtree(session, "/jobs")))
         return [int(zxid, 16) for zxid in re.findall("--before (0x[0-9a-f]+)", said)]
 
     with client(server) as app, living(server).open_session() as session:
@@ -260,14 +262,14 @@ def test_the_run_that_finishes_a_deletion_also_prints_the_undo_of_its_beginning(
         deleted = app.exists("/jobs").pzxid
         own_point, earlier_point = begin()
         assert created < earlier_point <= deleted < own_point
-        undo_commands.end_deletion(session, znode_deletion.read_subtree(session, "/jobs"))
+        reversal.end_deletion(session, deletion.read_subtree(session, "/jobs"))
         assert not session.client.get_children("/zkboot")
 
 
 def test_a_parent_with_a_long_path_counts_in_requests_that_the_server_takes(server: Machine) -> None:
     path = "/" + "long" * 200
     then = {path: Znode(b"", ANYBODY, Stat(0, 0, 0, 0, 0, 1500, 0, 0, 0))}
-    subtree_restore.apply_subtree_plan(living(server), compare(server, then, path), print)
+    writer.apply_subtree_plan(living(server), compare(server, then, path), print)
     with client(server) as app:
         assert app.create(f"{path}/n-", sequence=True) == f"{path}/n-0000001500"
 
@@ -281,8 +283,8 @@ def test_a_former_state_comes_back_if_its_quota_allows_it(server: Machine) -> No
         app.delete("/full/old")
         app.create("/full/new")
         with pytest.raises(ZkbootError, match="/full/old, because a hard quota is exceeded: nothing was done; raise the quota"):
-            subtree_restore.apply_subtree_plan(living(server), compare(server, then, "/full"), print)
-        subtree_restore.apply_subtree_plan(living(server), compare(server, then, "/full", delete_newer=True), print)
+            writer.apply_subtree_plan(living(server), compare(server, then, "/full"), print)
+        writer.apply_subtree_plan(living(server), compare(server, then, "/full", delete_newer=True), print)
         assert app.get_children("/full") == ["old"]
 
 
@@ -298,7 +300,7 @@ def test_a_refusal_that_lasts_names_its_cause(server: Machine) -> None:
         app.create("/taken", ephemeral=True)
         for path, (znode, next_step) in cases.items():
             with pytest.raises(ZkbootError, match=f"nothing was done; {next_step}"):
-                subtree_restore.apply_subtree_plan(living(server), compare(server, {path: znode}, path), print)
+                writer.apply_subtree_plan(living(server), compare(server, {path: znode}, path), print)
 
 
 def test_the_answer_names_a_znode_that_did_not_exist(server: Machine) -> None:

@@ -94,7 +94,7 @@ def choose_cluster_id_among_writers(
 
 
 def _parse_as_of_time(text: str | None) -> int | None:
-    from zkboot.restore.time_parser import parse_time
+    from zkboot.history.time_parser import parse_time
 
     if text is None:
         return None

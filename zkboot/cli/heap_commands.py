@@ -25,7 +25,7 @@ from zkboot.text import escape_unprintable
 from zkboot.zookeeper.process import raised_heap
 
 if TYPE_CHECKING:
-    from zkboot.restore.znode_deletion import Subtree
+    from zkboot.subtree.deletion import DeletionTarget
     from zkboot.zookeeper.protocol.client_session import Session
 
 HEAP_ON_MEMBER = MemberExecution(SsmDocument.RESCUE, applies_to=lambda options: options.instance is not None)
@@ -95,9 +95,9 @@ def _raise_heap_on_all_instances(options: Namespace, settings: Settings) -> int:
 
 
 def _parse_path_to_delete(options: Namespace) -> str:
-    from zkboot.restore import znode_deletion
+    from zkboot.subtree import deletion
 
-    return znode_deletion.parse_deletable_path(options.path)
+    return deletion.parse_deletable_path(options.path)
 
 
 @command(
@@ -117,8 +117,8 @@ def delete(options: Namespace) -> int:
     undoes the first run.
     """
     from zkboot.backup import progress
-    from zkboot.restore import undo_commands, znode_deletion
-    from zkboot.restore.subtree_restore import LiveEnsemble
+    from zkboot.subtree import deletion, reversal
+    from zkboot.subtree.live_ensemble import LiveEnsemble
 
     path = _parse_path_to_delete(options)
     settings = load_command_settings(options)
@@ -127,7 +127,7 @@ def delete(options: Namespace) -> int:
     with report_nothing_done_on_signal():
         ensemble = LiveEnsemble.from_settings(build_world(settings), settings)
         with ensemble.open_session() as session:
-            subtree = znode_deletion.read_subtree(session, path)
+            subtree = deletion.read_subtree(session, path)
             ephemerals, problems = _read_losses(session, subtree, settings)
     for problem in problems:
         log(f"WARNING: {problem}")
@@ -135,24 +135,24 @@ def delete(options: Namespace) -> int:
     confirm_with_cluster_name(options, settings, f"deletes {description}. {ephemerals}", plan=f"{subtree.czxid} {path}")
     enable_progress_bar(options)
     with ensemble.open_session() as session:
-        znode_deletion.require_same_znode(session, subtree)
-        for undo in undo_commands.begin_deletion(session, subtree):
+        deletion.require_same_znode(session, subtree)
+        for undo in reversal.begin_deletion(session, subtree):
             if settings.backup.stream != "off":
                 log(undo)
         with progress.show_progress_bar("deleting", subtree.znode_count, "znodes") as advance_progress:
-            ephemeral_count = znode_deletion.delete_subtree(session, path, advance_progress)
-        undo_commands.end_deletion(session, subtree)
+            ephemeral_count = deletion.delete_subtree(session, path, advance_progress)
+        reversal.end_deletion(session, subtree)
     advice = f"; restart the clients of its ephemeral znodes ({ephemeral_count:,}), which no undo brings back"
     log(f"deleted {description}{advice if ephemeral_count else ''}")
     return EXIT_DONE
 
 
-def _read_losses(session: "Session", subtree: "Subtree", settings: Settings) -> tuple[str, list[str]]:
+def _read_losses(session: "Session", subtree: "DeletionTarget", settings: Settings) -> tuple[str, list[str]]:
     """Return what the undo will not bring back: the sentences about the ephemeral znodes, and all other problems."""
-    from zkboot.restore import undo_commands, znode_deletion
+    from zkboot.subtree import deletion, reversal
 
-    survey = znode_deletion.survey_subtree(session, subtree.path)
+    survey = deletion.survey_subtree(session, subtree.path)
     with files.os_errors_as_unknown_fact():
-        memory_problem = undo_commands.find_memory_problem(subtree, survey, memory_limit.read_limit_bytes(settings))
-    bucket_problem = undo_commands.find_bucket_problem(session, open_backup_buckets(settings).primary)
-    return znode_deletion.describe_ephemerals(survey), list(filter(None, (bucket_problem, memory_problem)))
+        memory_problem = reversal.find_memory_problem(subtree, survey, memory_limit.read_limit_bytes(settings))
+    bucket_problem = reversal.find_bucket_problem(session, open_backup_buckets(settings).primary)
+    return deletion.describe_ephemerals(survey), list(filter(None, (bucket_problem, memory_problem)))

@@ -9,7 +9,7 @@ from zkboot.cli.command import REMOTE_CLUSTER_OPTIONS, HelpGroup, command, mutua
 from zkboot.cli.command_hints import make_hint_rewriter
 from zkboot.cli.command_support import print_text_or_json
 from zkboot.errors import EXIT_DONE, EXIT_FAILED, EXIT_WAITING, UnknownFact, ZkbootError
-from zkboot.restore import restore_point_parser
+from zkboot.history import restore_point_parser
 from zkboot.stream import search
 
 
@@ -35,12 +35,12 @@ def history(options: Namespace) -> int:
     a gap may hide a change.
     """
     from zkboot.cli import history_output
-    from zkboot.restore import history_reader
+    from zkboot.history import reader
 
     since = restore_point_parser.parse_restore_point(options.since)
     _, repository, cluster_id = open_cluster_backups(options)
     try:
-        changes = history_reader.read_znode_history(repository, cluster_id, options.path, options.below, since)
+        changes = reader.read_znode_history(repository, cluster_id, options.path, options.below, since)
         print_text_or_json(
             options,
             changes,
@@ -87,7 +87,7 @@ def show(options: Namespace) -> int:
     not exist at that end.
     """
     from zkboot.cli import history_output
-    from zkboot.restore import past_znodes
+    from zkboot.history import past_znodes
     from zkboot.zookeeper.file_formats.znode_tree import SubtreeDepth
 
     point = (
@@ -132,7 +132,7 @@ def top(options: Namespace) -> int:
     growth and the writes of the last hour, as far as the newest backup reaches back. The sizes are estimates.
     """
     from zkboot.cli import history_output
-    from zkboot.restore import tree_usage
+    from zkboot.history import tree_usage
 
     since = restore_point_parser.parse_restore_point(options.since)
     settings, repository, cluster_id = open_cluster_backups(options)

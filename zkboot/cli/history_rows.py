@@ -6,11 +6,11 @@ Operators run the last line. So that line is a command only if there is nothing 
 from collections.abc import Iterator
 
 from zkboot.cli.command_hints import HintRewriter
-from zkboot.restore.history_reader import ZnodeHistory
-from zkboot.restore.history_undos import Undo, ZnodeVersion
-from zkboot.restore.session_selection import format_session_id
-from zkboot.restore.subtree_diff import is_in_any_subtree
-from zkboot.restore.subtree_restore import PROTECTED_PATHS, format_restore_command
+from zkboot.history.printed_commands import format_restore_command
+from zkboot.history.reader import ZnodeHistory
+from zkboot.history.rows import Row, ZnodeVersion
+from zkboot.history.session_selection import format_session_id
+from zkboot.history.znode_paths import PROTECTED_PATHS, is_in_any_subtree
 from zkboot.text import escape_unprintable, format_duration, format_time_with_ms, quote_for_shell
 
 MAX_NAME_CHARACTERS = 200
@@ -21,38 +21,38 @@ CHOICE_PAGE = "docs/backup-and-recovery.md#choose-the-row"
 
 
 def format_rows(history: ZnodeHistory, hints: HintRewriter) -> Iterator[str]:
-    row_count = len(history.undos) + bool(history.deleted_in_gaps)
+    row_count = len(history.rows) + bool(history.deleted_in_gaps)
     if not row_count:
         return
     yield "Who has changed what:"
     # Busy writers come first, so that they push no other row out of sight.
-    for undo in sorted(history.undos, key=lambda undo: not undo.left_out_count):
-        yield _describe_row(undo)
-        yield from (f"  {line}" for line in _suggest_undo(history, undo, hints, is_only_row=row_count == 1))
+    for row in sorted(history.rows, key=lambda row: not row.left_out_count):
+        yield _describe_row(row)
+        yield from (f"  {line}" for line in _suggest_commands(history, row, hints, is_only_row=row_count == 1))
     if history.deleted_in_gaps:
         yield f"In a gap, an unknown session deleted {shorten_name(history.deleted_in_gaps[0])}"
         yield from (f"  {line}" for line in _suggest_last_seen(history, hints))
-    has_restore = any(undo.first_event.command == "restore" for undo in history.undos)
+    has_restore = any(row.first_event.command == "restore" for row in history.rows)
     if row_count > 1 or has_restore:
         restored = ", and a restore may have undone the mistake already" * has_restore
         yield f"Choose the row of the mistake, and run only its command. Other rows may be good work{restored} ({CHOICE_PAGE})."
 
 
-def _describe_row(undo: Undo) -> str:
-    first, path = undo.first_event, shorten_name(undo.version.path)
+def _describe_row(row: Row) -> str:
+    first, path = row.first_event, shorten_name(row.version.path)
     when = format_time_with_ms(first.timestamp)
-    if undo.selection is None:
+    if row.selection is None:
         writer = "the server" if first.cause else f"session {format_session_id(first.session)}" if first.session else ""
         return f"{when}  {writer or 'an unknown session'} {VERBS[first.action]} {path}"
-    if undo.znode_count == 1:
-        return f"{when}  {_describe_writer(undo)} {VERBS[next(iter(undo.counts))]} {path}"
-    done = (f"{verb} {count:,} znode{'s' * (count != 1)}" for action, verb in VERBS.items() if (count := undo.counts.get(action)))
-    duration = format_duration(abs(undo.last_event.timestamp - first.timestamp))
-    return f"{when}  {_describe_writer(undo)} {' and '.join(done)} in {path}, within {duration}"
+    if row.znode_count == 1:
+        return f"{when}  {_describe_writer(row)} {VERBS[next(iter(row.counts))]} {path}"
+    done = (f"{verb} {count:,} znode{'s' * (count != 1)}" for action, verb in VERBS.items() if (count := row.counts.get(action)))
+    duration = format_duration(abs(row.last_event.timestamp - first.timestamp))
+    return f"{when}  {_describe_writer(row)} {' and '.join(done)} in {path}, within {duration}"
 
 
-def _describe_writer(undo: Undo) -> str:
-    first, life = undo.first_event, undo.life
+def _describe_writer(row: Row) -> str:
+    first, life = row.first_event, row.life
     if life.opened_at is not None:
         age = f"open for {format_duration(max(first.timestamp - life.opened_at, 0))}"
     elif life.open_before is not None:
@@ -60,26 +60,26 @@ def _describe_writer(undo: Undo) -> str:
     else:
         age = "open for an unknown time"
     session = f"session {format_session_id(first.session or 0)} ({age})"
-    if undo.session_count > 1:
-        return f"{session} and {undo.session_count - 1:,} more, probably a shell loop,"
+    if row.session_count > 1:
+        return f"{session} and {row.session_count - 1:,} more, probably a shell loop,"
     return f"{session}, by zkboot {first.command}," if first.command else session
 
 
-def _suggest_undo(history: ZnodeHistory, undo: Undo, hints: HintRewriter, is_only_row: bool) -> Iterator[str]:
-    if undo.left_out_count:
-        yield f"This is a busy writer. Some of its rows are left out ({undo.left_out_count:,}). For these, see {CHOICE_PAGE}"
-    if undo.may_begin_earlier:
+def _suggest_commands(history: ZnodeHistory, row: Row, hints: HintRewriter, is_only_row: bool) -> Iterator[str]:
+    if row.left_out_count:
+        yield f"This is a busy writer. Some of its rows are left out ({row.left_out_count:,}). For these, see {CHOICE_PAGE}"
+    if row.may_begin_earlier:
         yield "It may have begun earlier, before --since or in a gap. This row has only the changes that are listed."
-    if undo.selection is None or undo.version in history.unreachable_versions:
-        yield from _suggest_version(history, undo.version, "before that", hints, undo.last_event.cause)
+    if row.selection is None or row.version in history.unreachable_versions:
+        yield from _suggest_version(history, row.version, "before that", hints, row.last_event.cause)
         return
-    if (is_only_row and undo.znode_count == 1) or _reads_elsewhere(hints):
-        yield _format_show_line(undo.version, "before that", hints)
+    if (is_only_row and row.znode_count == 1) or _reads_elsewhere(hints):
+        yield _format_show_line(row.version, "before that", hints)
     if _reads_elsewhere(hints):
         return
-    command = format_restore_command(*undo.version, undo.selection)
-    if undo.first_event.command == "restore":
-        yield f"Only if that restore was wrong: {hints.rewrite_text(command + ' --delete-newer' * ('created' in undo.counts))}"
+    command = format_restore_command(*row.version, row.selection)
+    if row.first_event.command == "restore":
+        yield f"Only if that restore was wrong: {hints.rewrite_text(command + ' --delete-newer' * ('created' in row.counts))}"
     else:
         yield f"To take that back: {hints.rewrite_text(command)}"
 

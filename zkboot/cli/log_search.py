@@ -11,10 +11,10 @@ from typing import NamedTuple
 from zkboot.aws.cloudwatch_logs import LogGroup, StoredLogEvent
 from zkboot.cli.command_support import require_local_settings
 from zkboot.errors import UnknownFact, UsageError
+from zkboot.history import time_parser
 from zkboot.monitoring.logs.journal import METRICS_STREAM
 from zkboot.remote import discovery
 from zkboot.remote.command_progress import REQUEST_UNIT_PREFIX as REQUEST
-from zkboot.restore import time_parser
 from zkboot.settings.keys import Aws
 from zkboot.settings.loading import load_settings
 from zkboot.text import escape_unprintable, format_time_with_ms

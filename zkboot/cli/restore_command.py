@@ -2,7 +2,6 @@
 
 import os
 from argparse import Namespace
-from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -24,22 +23,20 @@ from zkboot.cli.command_support import (
     load_command_settings,
     make_logger,
     open_backup_buckets,
-    print_text_or_json,
     report_nothing_done_on_signal,
 )
 from zkboot.cli.first_backup import start_generation_and_back_up
 from zkboot.cli.repair_commands import NEW_GENERATION_OPTIONS, run_new_generation_command
+from zkboot.cli.subtree_command import parse_selection_options, restore_subtree
+from zkboot.cli.typed_times import fix_restore_point
 from zkboot.errors import EXIT_DONE, UsageError
-from zkboot.restore import execution, plans, restore_point_parser
+from zkboot.history import restore_point_parser
+from zkboot.restore import execution, plans
 from zkboot.settings.keys import Settings
-from zkboot.text import quote_for_shell
 
 if TYPE_CHECKING:
     from zkboot.loop.cycle import CycleLogger
-    from zkboot.restore.session_selection import SessionSelection
-    from zkboot.restore.subtree_restore import LiveEnsemble, SubtreeComparison
     from zkboot.world import World
-    from zkboot.zookeeper.protocol.client_session import Session
 
 
 def _refuse_empty_variables(options: Namespace) -> None:
@@ -50,21 +47,7 @@ def _refuse_empty_variables(options: Namespace) -> None:
         raise UsageError("nothing was done, because the backup's name is empty", "give a name, or --latest")
     if options.path is not None and options.delete_newer and not options.dry_run:
         refuse_final_slash(options.path)
-    _parse_selection(options)
-
-
-def _parse_selection(options: Namespace) -> "SessionSelection | None":
-    """Raise UsageError rather than ignore --session or --until, because the restore would then take back everybody's writes."""
-    from zkboot.restore.session_selection import parse_selection
-
-    if options.session is None and options.until is None:
-        return None
-    if options.session is None or options.path is None:
-        raise UsageError(
-            "nothing was done, because --session needs --path, and --until needs both",
-            "`zkboot history PATH --below` prints the whole command",
-        )
-    return parse_selection(options.session, options.until)
+    parse_selection_options(options)
 
 
 @command(
@@ -154,9 +137,9 @@ def restore(options: Namespace) -> int:
     A time such as '10m ago' moves on. If a restore does not finish, it says what to write in its place for the next run.
     """
     from zkboot.cli import cluster_move, recovery_prompt, restore_purpose
+    from zkboot.history.restore_point_parser import parse_restore_point
     from zkboot.loop.cycle import run_cycle
     from zkboot.restore import planning
-    from zkboot.restore.restore_point_parser import parse_restore_point
     from zkboot.stream.point_in_time import RestorePoint
 
     _refuse_empty_variables(options)
@@ -166,7 +149,7 @@ def restore(options: Namespace) -> int:
     settings = load_command_settings(options)
     enable_progress_bar(options)
     if options.path is not None:
-        return _restore_subtree(options, settings)
+        return restore_subtree(options, settings)
     if options.delete_newer or options.reuse_numbers:
         raise UsageError("--reuse-numbers and --delete-newer work only with --path")
     if options.abort and options.dry_run:
@@ -185,7 +168,7 @@ def restore(options: Namespace) -> int:
             options.name, before, adopt, end, cluster_move.choose_source_cluster_id(options, repository), options.planned_move
         )
         restore_plan = planning.plan_restore(build_world(settings), repository, settings, request, make_logger(options))
-        _fix_restore_point(options, restore_plan.last_zxid)
+        fix_restore_point(options, restore_plan.last_zxid)
         restore_plan = cluster_move.settle_purpose(options, build_world(settings), repository, settings, restore_plan)
         effect = recovery_prompt.describe_restore_effect(
             options, build_world(settings), open_backup_buckets(settings).primary, settings, restore_plan
@@ -211,12 +194,6 @@ def restore(options: Namespace) -> int:
         return exit_code
 
     return start_generation_and_back_up(options, restore_and_settle, restore_plan.success_message)
-
-
-def _fix_restore_point(options: Namespace, last_zxid: int) -> None:
-    """Let the advice to repeat the command name the transaction that this run has found (`typed_times.run_repeatably`)."""
-    if options.before is not None:
-        options.before = hex(last_zxid + 1)
 
 
 def _refuse_contradictory_purpose(options: Namespace) -> None:
@@ -246,90 +223,4 @@ def _export_to_folder(options: Namespace) -> int:
     _, repository, cluster_id = open_cluster_backups(options)
     folder = os.path.expanduser(options.to)  # a shell leaves the ~ of --to=~/data as it is
     datadir_export.export_datadir(repository, cluster_id, options.name, point, folder, make_logger(options))
-    return EXIT_DONE
-
-
-def _advise_on_named_backup(options: Namespace, settings: Settings) -> str:
-    """Return what to type for one path of a backup. A zxid stands for the backup only if the search finds that same backup."""
-    from zkboot.restore import source_selection, subtree_restore
-    from zkboot.stream import search
-
-    _, repository = open_selected_repository(options)
-    repository.list_backups().require_backup(options.name)
-    with repository.advise_on_damage(options.name):
-        manifest = repository.read_manifest(options.name)
-    if not repository.read_only and manifest.cluster_id == source_selection.read_own_cluster_id(build_world(settings), settings):
-        with suppress(search.NoBackupBeforeRestorePoint):
-            point = restore_point_parser.parse_restore_point(hex(manifest.last + 1))
-            chain = search.find_restore_chain(repository, point, manifest.cluster_id)
-            if (chain.generation, chain.last_zxid) == (manifest.generation, manifest.last):
-                restore_path = subtree_restore.format_restore_command(options.path, manifest.last + 1)
-                return f"for the state of that backup, run `{restore_path}`"
-    return (
-        "no restore point of this cluster leads to that backup. To read the znode in it, run"
-        f" `zkboot show {quote_for_shell(options.path)} --at {options.name}`, which prints only the data if you add --raw"
-    )
-
-
-def _compare_subtree(options: Namespace, settings: Settings, path: str) -> "tuple[LiveEnsemble, SubtreeComparison]":
-    from zkboot.restore import session_undo, subtree_restore
-
-    world, repository = build_world(settings), open_backup_buckets(settings).primary
-    ensemble = subtree_restore.LiveEnsemble.from_settings(world, settings)
-    if selection := _parse_selection(options):
-        before = restore_point_parser.parse_restore_point(options.before)
-        request = session_undo.UndoRequest(path, before, selection, options.delete_newer, options.reuse_numbers)
-        cluster_id = subtree_restore.read_cluster_id(world, settings)
-        return ensemble, session_undo.compare_with_found_znodes(ensemble, repository, cluster_id, request)
-    read_past = subtree_restore.make_past_subtree_reader(world, repository, settings, options.before, path)
-    return ensemble, subtree_restore.compare_with_past(ensemble, read_past, path, options.delete_newer, options.reuse_numbers)
-
-
-def _restore_subtree(options: Namespace, settings: Settings) -> int:
-    from zkboot.restore import subtree_restore, undo_commands
-
-    if options.name:
-        raise UsageError("--path needs --before, and takes no backup's name", _advise_on_named_backup(options, settings))
-    if options.before is None:
-        raise UsageError("--path needs --before", "add a time such as --before '10m ago'; `zkboot history PATH` has the changes")
-    if options.abort or options.replace_live or options.adopt_cluster_id:
-        raise UsageError("--path does not work with --abort, --replace-live or --adopt-cluster-id")
-    if options.place is not None or options.as_of is not None or options.of is not None or options.planned_move:
-        raise UsageError(
-            "--path uses the cluster's own backups:",
-            "remove --from, --as-of, --of and --planned-move. To read the znode in another backup, run"
-            f" `zkboot show {quote_for_shell(options.path)} --at NAME` with a name that `zkboot backups` lists",
-        )
-    path = subtree_restore.validate_path(options.path)
-    with report_nothing_done_on_signal():
-        live_ensemble, comparison = _compare_subtree(options, settings, path)
-    _fix_restore_point(options, comparison.past.last_zxid)
-    print_text_or_json(options, comparison, subtree_restore.format_comparison, subtree_restore.format_comparison_json)
-    if options.dry_run:
-        return EXIT_DONE
-    if comparison.plan.is_empty:
-        subtree_restore.require_lasting(comparison)
-        return EXIT_DONE
-    paths = [
-        [operation.path for operation in operations]
-        for operations in (
-            comparison.plan.creations,
-            comparison.plan.data_changes,
-            comparison.plan.acl_changes,
-            comparison.plan.deletions,
-        )
-    ]
-    log = make_logger(options)
-    with report_nothing_done_on_signal(), live_ensemble.open_session() as session:
-        if problem := undo_commands.find_bucket_problem(session, open_backup_buckets(settings).primary):
-            log(f"WARNING: {problem}")
-    effect = "writes this into the ensemble, which keeps serving"
-    confirm_with_cluster_name(options, settings, effect, f"{comparison.past.last_zxid} {paths}", comparison.past.last_zxid)
-
-    def print_undo(session: "Session") -> None:
-        log(undo_commands.begin_restore(session, path, comparison.plan, has_stream=settings.backup.stream != "off"))
-
-    subtree_restore.apply_subtree_plan(live_ensemble, comparison.plan, log, print_undo)
-    subtree_restore.require_lasting(comparison)
-    log(subtree_restore.describe_result(comparison))
     return EXIT_DONE

@@ -12,8 +12,8 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from zkboot.errors import EXIT_DONE, EndedBySignal, UsageError, ZkbootError
+from zkboot.history import time_parser
 from zkboot.loop import cycle_log
-from zkboot.restore import time_parser
 from zkboot.text import SECONDS_PER_UNIT, format_time_with_ms, quote_for_shell
 
 # The flags that select data, by the name of their option. Messages repeat their values, in commands to be typed later.
@@ -129,3 +129,9 @@ def _find_relative_times(options: Namespace) -> dict[str, str]:
 def _print_note(options: Namespace, sentence: str) -> None:
     sys.stdout.flush()
     print(cycle_log.format_json_line(time.time(), sentence, {}) if options.json else f"zkboot: {sentence}", file=sys.stderr)
+
+
+def fix_restore_point(options: Namespace, last_zxid: int) -> None:
+    """Let the advice to repeat the command name the transaction that this run has found (`run_repeatably`)."""
+    if options.before is not None:
+        options.before = hex(last_zxid + 1)

@@ -1,4 +1,4 @@
-"""Restores: brings the data at a restore point back, for the whole cluster, for one subtree, into a folder, or in a drill.
+"""Brings a whole cluster's data at a restore point back: into the ensemble, into a folder, or in a drill.
 
 A restore of the whole cluster passes through these functions, in this order:
 
@@ -15,14 +15,6 @@ A restore of the whole cluster passes through these functions, in this order:
    the quarantine folder, through `file_writer`. The cycle builds the seed's disk from these files.
 5. `active_cluster` marks the inactive one of two clusters of the same name. A rehearsal is marked before step 3.
 
-The other commands begin with the same search:
-
-| command | modules |
-|---|---|
-| `restore --path` | `subtree_restore`, with `past_znodes`, `live_subtree` and the other `subtree_` modules |
-| `restore --path --session` | `session_undo`, with `session_selection` and `session_changes` |
-| `restore --to` | `datadir_export` |
-| `verify --drill` | `drill`, with `scratch_server` |
-| `history` | `history_reader`, with `stream_coverage`, `history_undos`, `session_runs` and `shell_loops` |
-| `top` | `tree_usage` |
+Two other commands begin with the same search. `restore --to` is in `datadir_export`. `verify --drill` is in `drill`, with
+`scratch_server`. `restore --path` is in `zkboot.subtree`.
 """

@@ -6,7 +6,7 @@ from typing import BinaryIO
 
 from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import BackupRepository
-from zkboot.restore import past_znodes
+from zkboot.history import past_znodes
 from zkboot.settings.keys import Settings
 from zkboot.stream.point_in_time import RestoreChain
 from zkboot.zookeeper.file_formats.log_blocks import LogBlock

@@ -13,8 +13,9 @@ from tests.tools.lives import events, judge, mistakes, questions
 from tests.tools.lives.life import Life, Shape
 from tests.tools.lives.play import Action, Plot, Step, draw_plot, play, shrink
 from zkboot.backup import retention
-from zkboot.restore import session_changes, session_runs, shell_loops
+from zkboot.history import session_runs, shell_loops
 from zkboot.stream import clock_jumps, compaction, replay, search
+from zkboot.subtree import session_changes
 
 SAMPLE = range(80)
 

@@ -12,7 +12,7 @@ from zkboot.__main__ import main
 from zkboot.backup.manifest import Manifest
 from zkboot.cli import history_output
 from zkboot.errors import EXIT_DONE, EXIT_FAILED, EXIT_WAITING
-from zkboot.restore import history_reader, restore_point_parser
+from zkboot.history import reader, restore_point_parser
 from zkboot.stream import point_in_time
 from zkboot.zookeeper.file_formats import data_files
 
@@ -28,12 +28,12 @@ class Past(NamedTuple):
 
     def read(
         self, path: str, streamed: Sequence[tuple[int, int]], since: point_in_time.RestorePoint = point_in_time.LATEST
-    ) -> history_reader.ZnodeHistory:
+    ) -> reader.ZnodeHistory:
         """The history of a path, if the stream has only the transactions after and up to these zxids."""
         self.bucket.delete_all([key for key in self.bucket.objects if key.startswith(STREAMS_PREFIX)])
         for after, last in streamed:
             upload_segments(self.bucket, [record for record in self.log if after < record.zxid <= last], after)
-        return history_reader.read_znode_history(make_repository(self.bucket), IDENTITY.cluster_id, path, False, since)
+        return reader.read_znode_history(make_repository(self.bucket), IDENTITY.cluster_id, path, False, since)
 
 
 @pytest.fixture(scope="module")
@@ -61,7 +61,7 @@ def story(tmp_path_factory: pytest.TempPathFactory) -> Past:
         return Past(bucket, first, second, read_log_entries(machine.data), zxids)
 
 
-def kinds(told: history_reader.ZnodeHistory) -> list[str]:
+def kinds(told: reader.ZnodeHistory) -> list[str]:
     return [event.action for event in told.events]
 
 

@@ -28,8 +28,9 @@ from zkboot.backup import catalogue
 from zkboot.backup.manifest import Manifest
 from zkboot.cli import history_output
 from zkboot.errors import Halted, UsageError
+from zkboot.history import past_znodes, reader, restore_point_parser, tree_usage
 from zkboot.migrate import gap_detection, import_files
-from zkboot.restore import datadir_export, file_writer, history_reader, past_znodes, restore_point_parser, seed_files, tree_usage
+from zkboot.restore import datadir_export, file_writer, seed_files
 from zkboot.settings.keys import Backup
 from zkboot.settings.loading import Settings
 from zkboot.stream import point_in_time, search, segments
@@ -135,7 +136,7 @@ def test_any_transaction(kept: Kept) -> None:
 def test_the_life_of_a_znode(kept: Kept) -> None:
     """What the oldest backup and the stream tell is what the clients wrote, each change with its transaction."""
     path = kept.life.writes[-1].path
-    told = history_reader.read_znode_history(make_repository(kept.bucket), IDENTITY.cluster_id, path, include_descendants=False)
+    told = reader.read_znode_history(make_repository(kept.bucket), IDENTITY.cluster_id, path, include_descendants=False)
     assert told.chain.manifest == kept.first
     later = [write for write in kept.life.writes if write.path == path and write.zxid > kept.first.last]
     found = [(event.zxid, event.action, event.size) for event in told.events if event.zxid > kept.first.last]
@@ -146,7 +147,7 @@ def test_the_life_of_a_znode(kept: Kept) -> None:
         there = write.data is not None
         wanted.append((write.zxid, what, 20 if there else None))
     assert found == wanted
-    below = history_reader.read_znode_history(make_repository(kept.bucket), IDENTITY.cluster_id, ROOT, include_descendants=True)
+    below = reader.read_znode_history(make_repository(kept.bucket), IDENTITY.cluster_id, ROOT, include_descendants=True)
     assert {event.path for event in below.events} >= {ROOT, path, f"{ROOT}/own", f"{ROOT}/session"}
     assert "/apple" not in {event.path for event in below.events}
     (_, gone) = (event for event in below.events if event.path == f"{ROOT}/session")
@@ -154,15 +155,13 @@ def test_the_life_of_a_znode(kept: Kept) -> None:
 
 
 def test_the_changes_of_one_transaction_keep_their_order(kept: Kept) -> None:
-    told = history_reader.read_znode_history(
-        make_repository(kept.bucket), IDENTITY.cluster_id, "/apple", include_descendants=False
-    )
+    told = reader.read_znode_history(make_repository(kept.bucket), IDENTITY.cluster_id, "/apple", include_descendants=False)
     assert [event.action for event in told.events] == ["created", "deleted", "created", "changed"]
 
 
 @pytest.mark.parametrize("below", [False, True])
 def test_the_hint_after_a_recursive_delete_leads_to_the_whole_subtree(kept: Kept, below: bool) -> None:
-    history = history_reader.read_znode_history(make_repository(kept.bucket), IDENTITY.cluster_id, "/tree", below)
+    history = reader.read_znode_history(make_repository(kept.bucket), IDENTITY.cluster_id, "/tree", below)
     text = history_output.format_history(history, below)
     (before,) = re.findall(r"deleted 4 znodes in /tree.*\n.*zkboot restore --path /tree --before (\w+)", text)
     found = search.find_restore_chain(
@@ -207,9 +206,9 @@ def test_show_and_history_keep_only_their_answer(kept: Kept) -> None:
         )
         assert names.pop(path) == whole.pop(path) and not any(znode.data for znode in names.values())
         assert set(names) == {name for name in whole if name.rpartition("/")[0] == path.rstrip("/")}
-    ever = history_reader.read_znode_history(make_repository(kept.bucket), IDENTITY.cluster_id, ROOT, True).events
+    ever = reader.read_znode_history(make_repository(kept.bucket), IDENTITY.cluster_id, ROOT, True).events
     for backup in (kept.first, kept.second):
-        told = history_reader.read_znode_history(
+        told = reader.read_znode_history(
             make_repository(kept.bucket),
             IDENTITY.cluster_id,
             ROOT,

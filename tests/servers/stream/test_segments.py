@@ -20,7 +20,7 @@ from tests.servers.stream.write_history import ROOT, WriteHistory, read_znodes
 from zkboot import steps
 from zkboot.backup import catalogue
 from zkboot.backup.manifest import TARBALL_SUFFIX
-from zkboot.restore import history_reader, past_znodes
+from zkboot.history import past_znodes, reader
 from zkboot.settings.keys import Backup
 from zkboot.settings.loading import Settings
 from zkboot.stream import compaction, point_in_time, search, segments
@@ -86,10 +86,10 @@ class Merging(MemoryBucket):
 
 @pytest.mark.parametrize("turn", [0, 1, 4, 9])
 def test_a_reader_beside_the_merge_has_every_transaction(sent: Sent, turn: int) -> None:
-    wanted = history_reader.read_znode_history(make_repository(sent.bucket), IDENTITY.cluster_id, ROOT, include_descendants=True)
+    wanted = reader.read_znode_history(make_repository(sent.bucket), IDENTITY.cluster_id, ROOT, include_descendants=True)
     assert len(wanted.events) > ROUNDS * 50 and not wanted.chain.gap_reason
     bucket = Merging(sent.bucket, turn)
-    found = history_reader.read_znode_history(make_repository(bucket), IDENTITY.cluster_id, ROOT, include_descendants=True)
+    found = reader.read_znode_history(make_repository(bucket), IDENTITY.cluster_id, ROOT, include_descendants=True)
     assert (found.events, found.chain.gap_reason) == (wanted.events, "")
     assert len(stored(bucket)) < len(stored(sent.bucket)) / 2, "they were merged meanwhile"
 

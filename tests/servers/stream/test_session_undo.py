@@ -20,17 +20,20 @@ from tests.lab.settings import SMALL_JVM_FLAGS
 from tests.lab.stream import STREAMS_PREFIX, MemoryBucket, back_up_data_dir, make_repository, read_log_entries, upload_segments
 from zkboot.backup import progress
 from zkboot.backup.store import ObjectListing
+from zkboot.cli import subtree_output
 from zkboot.cli.command_hints import HintRewriter
 from zkboot.cli.history_output import format_history
 from zkboot.cli.parser import parse_command_line
+from zkboot.cli.subtree_output import describe_result, format_comparison
 from zkboot.errors import EndedBySignal, UnknownFact, UsageError, ZkbootError
+from zkboot.history.reader import read_znode_history
+from zkboot.history.restore_point_parser import parse_restore_point
+from zkboot.history.session_selection import parse_selection
 from zkboot.operator.preconditions import CommandRefused
-from zkboot.restore import live_subtree, session_undo, subtree_restore, undo_commands
-from zkboot.restore.history_reader import read_znode_history
-from zkboot.restore.restore_point_parser import parse_restore_point
-from zkboot.restore.session_selection import parse_selection
-from zkboot.restore.subtree_diff import THROWAWAY_CHILD, ZnodeChange
-from zkboot.restore.subtree_restore import LiveEnsemble, SubtreeComparison, describe_result, format_comparison
+from zkboot.subtree import live_znodes, planner, reversal, undo, writer
+from zkboot.subtree.diff import THROWAWAY_CHILD, PlannedChange
+from zkboot.subtree.live_ensemble import LiveEnsemble
+from zkboot.subtree.planner import SubtreeComparison
 from zkboot.zookeeper.file_formats.transactions import CONTAINER_OWNER
 from zkboot.zookeeper.protocol import client_session
 
@@ -80,12 +83,12 @@ class Scene:
     def create_container(self, name: str, data: bytes = b"") -> None:
         znode = THROWAWAY_CHILD._replace(data=data, stat=THROWAWAY_CHILD.stat._replace(ephemeral_owner=CONTAINER_OWNER))
         with self.ensemble.open_session() as session:
-            live_subtree.commit_transaction(session, [ZnodeChange(f"{self.top}/{name}", znode, None)])
+            live_znodes.commit_transaction(session, [PlannedChange(f"{self.top}/{name}", znode, None)])
 
     def read(self) -> dict[str, Any]:
         """Return the data of each znode below the top, by its name."""
         with self.ensemble.open_session() as session:
-            znodes = live_subtree.read_live_subtree(session, self.top)
+            znodes = live_znodes.read_live_subtree(session, self.top)
         return {path.removeprefix(f"{self.top}/"): znode.data for path, znode in znodes.items() if path != self.top}
 
     def list_commands(self, client: KazooClient | None = None) -> list[str]:
@@ -96,17 +99,17 @@ class Scene:
     def compare(self, command: str = "") -> SubtreeComparison:
         options = parse_command_line(shlex.split(command or self.list_commands()[-1])[1:])
         selection = parse_selection(options.session, options.until)
-        request = session_undo.UndoRequest(options.path, parse_restore_point(options.before), selection, options.delete_newer)
-        return session_undo.compare_with_found_znodes(self.ensemble, self.repository, IDENTITY.cluster_id, request)
+        request = undo.UndoRequest(options.path, parse_restore_point(options.before), selection, options.delete_newer)
+        return undo.compare_with_found_znodes(self.ensemble, self.repository, IDENTITY.cluster_id, request)
 
     def run(self, command: str = "", meanwhile: Callable[[], object] = lambda: None) -> SubtreeComparison:
         comparison = self.compare(command)
 
         def begin(session: client_session.Session) -> None:
-            self.printed_undo = undo_commands.begin_restore(session, comparison.path, comparison.plan, True).split("`")[1]
+            self.printed_undo = reversal.begin_restore(session, comparison.path, comparison.plan, True).split("`")[1]
             meanwhile()
 
-        subtree_restore.apply_subtree_plan(self.ensemble, comparison.plan, print, begin)
+        writer.apply_subtree_plan(self.ensemble, comparison.plan, print, begin)
         return comparison
 
 
@@ -178,7 +181,7 @@ def test_what_others_have_written_since_stays_and_is_named_with_the_way_to_overw
     app.set_acls(f"{top}/acls", THIRD_ACL)
 
     comparison = scene.compare()
-    advice = json.loads(subtree_restore.format_comparison_json(comparison))["conflicts"]
+    advice = json.loads(subtree_output.format_comparison_json(comparison))["conflicts"]
     assert comparison.plan.is_empty and sorted(advice) == sorted(f"{top}/{name}" for name in names)
     assert all(f"do not touch {path} (" in format_comparison(comparison) for path in advice)
     assert "is back" not in describe_result(comparison)
@@ -240,7 +243,7 @@ def test_no_advice_overwrites_work_that_it_does_not_name(scene: Scene) -> None:
         app.set(f"{top}/{name}", b"good")
     scene.create("created/child")
     comparison = scene.compare(f"{scene.list_commands()[0]} --delete-newer")
-    printed = HintRewriter("orders").rewrite_output(subtree_restore.format_comparison_json(comparison), "")
+    printed = HintRewriter("orders").rewrite_output(subtree_output.format_comparison_json(comparison), "")
     acls, created, data = json.loads(printed)["conflicts"].values()
     assert all(re.search(r"`zkboot show \S+ --before \w+ --cluster orders`", advice) for advice in (acls, data))
     assert "with all its children" in created
@@ -317,7 +320,7 @@ def test_a_parent_that_is_a_container_now_gets_advice_that_works(scene: Scene) -
     with pytest.raises(
         ZkbootError, match=f"delete the znode, and run `zkboot restore --path {scene.top}/x --before 0x[0-9a-f]+`"
     ):
-        subtree_restore.require_lasting(comparison)
+        planner.require_lasting(comparison)
 
 
 @pytest.mark.parametrize("order", [(0, 1), (1, 0)])
@@ -401,7 +404,7 @@ def test_an_interrupted_run_is_continued_and_gives_out_no_number_twice(scene: Sc
         if comparison.plan.is_empty:
             break
         with suppress(EndedBySignal), progress.call_on_progress(end):
-            subtree_restore.apply_subtree_plan(scene.ensemble, comparison.plan, print)
+            writer.apply_subtree_plan(scene.ensemble, comparison.plan, print)
         with suppress(NoAuthError):
             scene.app.delete(drawn := scene.app.create(f"{ids}/n-", sequence=True))
             assert drawn >= f"{ids}/n-0000000028"
@@ -421,7 +424,7 @@ def test_the_ephemeral_znodes_of_others_are_named(scene: Scene) -> None:
 
 @pytest.fixture
 def no_wait(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(session_undo, "UPLOAD_WAIT_SECONDS", 0)
+    monkeypatch.setattr(undo, "UPLOAD_WAIT_SECONDS", 0)
 
 
 @pytest.mark.usefixtures("no_wait")
@@ -473,7 +476,7 @@ def test_the_command_waits_for_the_stream(scene: Scene, is_mistake_uploaded: boo
         scene.bucket.upload_log()
     scene.app.delete(scene.app.create(f"{scene.top}/b", b"good"))
     scene.bucket.is_streaming = False
-    monkeypatch.setattr(session_undo, "time", SimpleNamespace(monotonic=lambda: 0, sleep=lambda _: scene.bucket.upload_log()))
+    monkeypatch.setattr(undo, "time", SimpleNamespace(monotonic=lambda: 0, sleep=lambda _: scene.bucket.upload_log()))
     comparison = scene.run(f"zkboot restore --path {scene.top} --before {first:#x} --session {scene.person.client_id[0]:#x}")
     assert scene.read() == {"a": b"old"} and not comparison.stream_warning
 

@@ -17,8 +17,9 @@ from tests.servers.stream.shipping import ship_in_background
 from tests.servers.stream.write_history import ROOT, WriteHistory, read_znodes
 from zkboot.backup.repository import BackupRepository
 from zkboot.backup.restore_source import RestoreSource
+from zkboot.history import restore_point_parser
 from zkboot.model import ClusterIdentity, Configuration, Mode
-from zkboot.restore import drill, restore_point_parser
+from zkboot.restore import drill
 from zkboot.settings.keys import Backup
 from zkboot.stream import search
 from zkboot.zxids import MAX_COUNTER, counter_of, epoch_of, make_zxid

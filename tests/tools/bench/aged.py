@@ -19,7 +19,8 @@ from tests.lab.zk_data import pack_string, write_snapshot
 from tests.tools.bench.figures import Figure, Figures, Step
 from zkboot.backup import manifest as manifests
 from zkboot.backup.store import ObjectListing
-from zkboot.restore import past_znodes, planning, plans
+from zkboot.history import past_znodes
+from zkboot.restore import planning, plans
 from zkboot.settings.keys import Aws, Backup, Node, Settings
 from zkboot.stream import search, segments
 from zkboot.stream.point_in_time import RestorePoint

@@ -24,8 +24,8 @@ from tests.tools.bench.figures import Figure, Figures, Step
 from zkboot.backup import file_selection, tarball, verify
 from zkboot.backup.repository import BackupRepository
 from zkboot.backup.store import ObjectListing
+from zkboot.history import past_znodes, reader
 from zkboot.model import Configuration, Mode
-from zkboot.restore import history_reader, past_znodes
 from zkboot.settings.keys import Backup
 from zkboot.stream import local_purge, point_in_time, search, segments, upload_progress
 from zkboot.upkeep.schedule import TIMER_PERIOD_SECONDS
@@ -109,7 +109,7 @@ def work(job: str, root: Path) -> None:
             repository, search.find_restore_chain(repository, point_in_time.LATEST, cluster), LEAF, SubtreeDepth.CHILD_NAMES
         )
     elif job == "history":
-        assert history_reader.read_znode_history(repository, cluster, LEAF, include_descendants=False).events
+        assert reader.read_znode_history(repository, cluster, LEAF, include_descendants=False).events
     else:
         backups, identity, disk = make_node_backups(bucket, settings), IDENTITY._replace(generation=2), machine.disk
         newest = backups.find_newest_restorable(cluster)

@@ -19,7 +19,8 @@ from tests.tools.bench import busy
 from tests.tools.bench.figures import Figure, Figures, Step
 from zkboot.backup.repository import BackupRepository
 from zkboot.cli import history_output, memory_limit
-from zkboot.restore import drill, history_reader, past_znodes, tree_usage
+from zkboot.history import past_znodes, reader, tree_usage
+from zkboot.restore import drill
 from zkboot.settings import sizing
 from zkboot.settings.keys import Backup
 from zkboot.stream import search, segments
@@ -64,7 +65,7 @@ def work(job: str, root: Path) -> None:
         tree = past_znodes.read_znodes_at(repository, chain, WIDEST, SubtreeDepth.CHILD_NAMES)
         assert history_output.format_znode_json(history_output.extract_past_znode(WIDEST, chain, tree))
     elif job == "history":
-        assert history_reader.read_znode_history(repository, cluster_id, WIDEST, include_descendants=False).events
+        assert reader.read_znode_history(repository, cluster_id, WIDEST, include_descendants=False).events
     else:
         busy.work(job, root)
 

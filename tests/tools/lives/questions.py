@@ -15,7 +15,7 @@ from tests.tools.lives.member import list_files
 from tests.tools.lives.oracle import require
 from tests.tools.lives.stores import BIRTH, DAY, HOUR, MINUTE
 from tests.tools.lives.tree import CREATES, DELETES, Op, State, is_in_subtree, list_children, parent_of
-from zkboot.restore import subtree_restore
+from zkboot.subtree import planner
 from zkboot.text import format_time_with_ms
 from zkboot.zookeeper.file_formats import txnlog
 from zkboot.zookeeper.file_formats.znode_tree import Subtree
@@ -304,8 +304,8 @@ def plan_path_restore_at(life: Life, question: Question, path: str) -> None:
     def read_past() -> Answer:
         with life.running_zkboot(cluster, f"zkboot restore --path {path}{question.flags()} --dry-run") as answer:
             place = cluster.build_world(), cluster.open_buckets().primary, cluster.settings
-            answer.result = subtree_restore.make_past_subtree_reader(*place, question.point)(path)
-            print(subtree_restore.describe_restore_point(answer.result))
+            answer.result = planner.make_past_subtree_reader(*place, question.point)(path)
+            print(planner.describe_restore_point(answer.result))
         return answer
 
     answer = life.obey_advice(read_past)

@@ -30,7 +30,8 @@ from zkboot.cli import command_support, parser
 from zkboot.loop import cycle
 from zkboot.migrate import backup_import, snapshot_conversion
 from zkboot.record import json_format
-from zkboot.restore import execution, planning, scratch_server, subtree_restore, subtree_writer
+from zkboot.restore import execution, planning, scratch_server
+from zkboot.subtree import live_ensemble, writer
 from zkboot.upkeep import backup_creation, lease, node_facts
 
 PURE_FUNCTIONS = (parser._build_parser, manifests.parse_manifest, manifests.start_time_from_name, json_format.record_from_json)
@@ -67,10 +68,10 @@ def connect_zkboot(life: Life) -> Iterator[None]:
         progress.make_throttle: lambda: do_nothing,
     }
     idle_thread = SimpleNamespace(start=do_nothing, join=do_nothing)
-    live = subtree_restore.LiveEnsemble(lambda: ensemble.open_session(life.host), subtree_restore.MAX_TRANSACTION_BYTES)
+    live = live_ensemble.LiveEnsemble(lambda: ensemble.open_session(life.host), live_ensemble.MAX_TRANSACTION_BYTES)
     patches: list[tuple[object, str, object]] = [
-        (subtree_restore, "LiveEnsemble", SimpleNamespace(from_settings=lambda *_: live)),
-        (subtree_writer, "secrets", SimpleNamespace(token_hex=lambda length: "00" * length)),
+        (live_ensemble, "LiveEnsemble", SimpleNamespace(from_settings=lambda *_: live)),
+        (writer, "secrets", SimpleNamespace(token_hex=lambda length: "00" * length)),
         (os, "fsync", do_nothing),
         (os, "nice", do_nothing),
         (lease, "threading", SimpleNamespace(Lock=threading.Lock, Event=threading.Event, Thread=lambda **_: idle_thread)),

@@ -14,7 +14,8 @@ from tests.tools.report.played import Results
 
 ROOT = Path(__file__).parents[3]
 PACKAGES = tuple(
-    f"zkboot/{name}" for name in ("actions", "backup", "loop", "operator", "restore", "stream", "tls", "upkeep", "zookeeper")
+    f"zkboot/{name}"
+    for name in ("actions", "backup", "history", "loop", "operator", "restore", "stream", "subtree", "tls", "upkeep", "zookeeper")
 )
 # Of these packages, only the guards protect data.
 GUARDED_PACKAGES = tuple(f"zkboot/{name}" for name in ("aws", "cli", "migrate", "record", "remote"))

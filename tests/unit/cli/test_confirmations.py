@@ -12,8 +12,8 @@ from zkboot.cli import parser, request_sender
 from zkboot.errors import EXIT_DONE, EXIT_FAILED
 from zkboot.remote import run_command
 from zkboot.remote.request import QUESTION_PREFIX, CommandResult, Request
-from zkboot.restore.subtree_restore import apply_subtree_plan
 from zkboot.settings.keys import Aws, Backup, Node, Settings
+from zkboot.subtree.writer import apply_subtree_plan
 
 # Each command line with the function that makes its first change.
 EFFECTS = {
@@ -22,8 +22,8 @@ EFFECTS = {
     "adopt": "migrate.adopt.move_cluster_to_this_group",
     "adopt --through 127.0.0.1": "cli.migration_commands.run_loop_under_node_lock",
     "cleanup --cluster orders": "remote.leftovers.delete_leftovers",
-    "delete /a": "restore.znode_deletion.delete_subtree",
-    "restore --path /a --before 0x5": "restore.subtree_restore.apply_subtree_plan",
+    "delete /a": "subtree.deletion.delete_subtree",
+    "restore --path /a --before 0x5": "subtree.writer.apply_subtree_plan",
     "client revoke billing --cluster orders": "operator.client_certificates.revoke_certificate",
     "client replace billing --cluster orders": "operator.key_replacement.replace_client_key",
     "authority replace --cluster orders": "operator.key_replacement.replace_all_keys",
@@ -40,8 +40,8 @@ READINGS = {
     "cli.migration_commands.load_settings_with_origins": MagicMock(),
     "cli.restart_wait.RestartWaiter.__init__": None,
     "cli.restart_wait.RestartWaiter.describe_earlier_changes": "a refresh",
-    "cli.restore_command.open_backup_buckets": MagicMock(),
-    "cli.restore_command.print_text_or_json": None,
+    "cli.subtree_command.open_backup_buckets": MagicMock(),
+    "cli.subtree_command.print_text_or_json": None,
     "migrate.adoption_checks.require_adoptable": [],
     "migrate.adoption_checks._find_second_server_obstacles": [],
     "operator.key_replacement._is_company_ca": False,
@@ -50,13 +50,13 @@ READINGS = {
     "remote.cluster_health.list_unmet_wait_conditions": [],
     "remote.discovery.build_aws_settings": Aws("b"),
     "remote.leftovers.find_leftovers": LEFTOVERS,
-    "restore.subtree_restore.LiveEnsemble.from_settings": MagicMock(
+    "subtree.live_ensemble.LiveEnsemble.from_settings": MagicMock(
         **{"open_session.return_value.__enter__.return_value.client": MagicMock(last_zxid=5, client_id=(7, b""))}
     ),
-    "restore.subtree_restore.make_past_subtree_reader": None,
-    "restore.subtree_restore.compare_with_past": MagicMock(**{"plan.is_empty": False, "past.last_zxid": 4}),
-    "restore.undo_commands.find_bucket_problem": "",
-    "restore.znode_deletion.read_subtree": SimpleNamespace(path="/a", czxid=1, znode_count=1),
+    "subtree.planner.make_past_subtree_reader": None,
+    "subtree.planner.compare_with_past": MagicMock(**{"plan.is_empty": False, "past.last_zxid": 4}),
+    "subtree.reversal.find_bucket_problem": "",
+    "subtree.deletion.read_subtree": SimpleNamespace(path="/a", czxid=1, znode_count=1),
     "tls.client_trust.read_trust_list": SimpleNamespace(fingerprints={}),
 }
 
@@ -72,7 +72,7 @@ def reach_effect(*_: object) -> NoReturn:
 @pytest.fixture(autouse=True)
 def cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     settings = Settings("orders", Aws("b"), Node(state_dir=str(tmp_path)))
-    readings = READINGS | {"cli.stolen_keys.load_command_settings": settings}
+    readings = READINGS | {"cli.stolen_keys.load_command_settings": settings, "cli.subtree_command.build_world": MagicMock()}
     for module in ("heap_commands", "maintenance_commands", "migration_commands", "repair_commands", "restore_command"):
         readings |= {f"cli.{module}.load_command_settings": settings, f"cli.{module}.build_world": MagicMock()}
     # A module that is imported later would keep a replaced function for good.
@@ -137,10 +137,10 @@ def test_a_restore_warns_before_its_question_and_names_its_undo_before_its_first
 ) -> None:
     load_settings = resolve_name("zkboot.cli.restore_command.load_command_settings")
     load_settings.return_value = load_settings.return_value._replace(backup=Backup(stream=stream))
-    monkeypatch.setattr("zkboot.restore.subtree_restore.apply_subtree_plan", apply_subtree_plan)
-    monkeypatch.setattr("zkboot.restore.subtree_restore.PlanWriter", MagicMock(**{"return_value.write": reach_effect}))
-    monkeypatch.setattr("zkboot.restore.command_marks.write_mark", MagicMock())
-    resolve_name("zkboot.restore.undo_commands.find_bucket_problem").return_value = "this change cannot be undone"
+    monkeypatch.setattr("zkboot.subtree.writer.apply_subtree_plan", apply_subtree_plan)
+    monkeypatch.setattr("zkboot.subtree.writer.PlanWriter", MagicMock(**{"return_value.write": reach_effect}))
+    monkeypatch.setattr("zkboot.subtree.reversal._write_mark", MagicMock())
+    resolve_name("zkboot.subtree.reversal.find_bucket_problem").return_value = "this change cannot be undone"
     assert not has_effect("restore --path /a --before 0x5", "staging")
     assert "WARNING: this change cannot be undone" in capsys.readouterr().out
     assert (
@@ -154,8 +154,8 @@ def test_a_restored_znode_that_will_expire_is_no_success(
 ) -> None:
     expiring = SimpleNamespace(path="/a", may_expire=True, describe=lambda: "/a")
     comparison = MagicMock(kind_changes=[expiring], **{"plan.is_empty": is_empty, "past.last_zxid": 4})
-    resolve_name("zkboot.restore.subtree_restore.compare_with_past").return_value = comparison
-    monkeypatch.setattr("zkboot.restore.subtree_restore.apply_subtree_plan", MagicMock())
+    resolve_name("zkboot.subtree.planner.compare_with_past").return_value = comparison
+    monkeypatch.setattr("zkboot.subtree.writer.apply_subtree_plan", MagicMock())
     assert parser.run_command_line(["restore", "--path", "/a", "--before", "0x5", "--confirm", "orders"]) == EXIT_FAILED
     assert "the server will delete /a" in capsys.readouterr().err
 

@@ -10,10 +10,10 @@ import pytest
 from tests.lab.laptop import run_zkboot_cli
 from zkboot.cli import heap_commands
 from zkboot.errors import UnknownFact, UsageError
-from zkboot.restore import undo_commands, znode_deletion
-from zkboot.restore.subtree_restore import LiveEnsemble
 from zkboot.settings.keys import Aws, Node, Settings
 from zkboot.stream import search
+from zkboot.subtree import deletion, reversal
+from zkboot.subtree.live_ensemble import LiveEnsemble
 from zkboot.zookeeper.process import raised_heap
 
 MEMORY = 8 << 30
@@ -42,7 +42,7 @@ def test_a_damaged_or_outgrown_file_leaves_the_configured_heap(settings: Setting
 @pytest.mark.parametrize("path", ["/", "/zkboot", "/zookeeper/", "/zookeeper/quota"])
 def test_the_znodes_of_the_ensemble_are_not_deleted(path: str) -> None:
     with pytest.raises(UsageError, match="the ensemble needs"):
-        znode_deletion.parse_deletable_path(path)
+        deletion.parse_deletable_path(path)
 
 
 def test_a_znode_that_was_created_again_during_the_question_is_not_deleted(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -50,7 +50,7 @@ def test_a_znode_that_was_created_again_during_the_question_is_not_deleted(monke
     monkeypatch.setattr(heap_commands, "build_world", lambda settings: None)
     monkeypatch.setattr(LiveEnsemble, "from_settings", lambda *_: SimpleNamespace(open_session=nullcontext))
     monkeypatch.setattr(heap_commands, "_read_losses", lambda *_: ("", []))
-    monkeypatch.setattr(znode_deletion, "read_subtree", lambda _, path: znode_deletion.Subtree(path, next(czxids), 1))
+    monkeypatch.setattr(deletion, "read_subtree", lambda _, path: deletion.DeletionTarget(path, next(czxids), 1))
     assert "has created /a again" in run_zkboot_cli("delete", "/a", *ON_A_NODE, cluster="").err
 
 
@@ -65,11 +65,11 @@ def test_a_znode_that_was_created_again_during_the_question_is_not_deleted(monke
 )
 def test_a_bucket_that_cannot_undo_a_deletion_is_named(found: object, problem: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(search, "find_restore_chain", MagicMock(side_effect=[found]))
-    said = undo_commands.find_bucket_problem(MagicMock(), MagicMock())
+    said = reversal.find_bucket_problem(MagicMock(), MagicMock())
     assert problem in said and bool(said) == bool(problem)
 
 
 @pytest.mark.parametrize(("znode_count", "fits"), [(50_000, True), (1_000_000, False)])
 def test_an_undo_that_the_memory_limit_would_end_is_named(znode_count: int, fits: bool) -> None:
-    survey = znode_deletion.Survey(1000, 0, 100_000)
-    assert (not undo_commands.find_memory_problem(znode_deletion.Subtree("/a", 1, znode_count), survey, 256 << 20)) == fits
+    survey = deletion.Survey(1000, 0, 100_000)
+    assert (not reversal.find_memory_problem(deletion.DeletionTarget("/a", 1, znode_count), survey, 256 << 20)) == fits

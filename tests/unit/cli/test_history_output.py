@@ -6,7 +6,7 @@ from types import SimpleNamespace
 from typing import Any
 
 from zkboot.cli import history_output
-from zkboot.restore.history_reader import ZnodeEvent, ZnodeHistory
+from zkboot.history.reader import ZnodeEvent, ZnodeHistory
 from zkboot.zookeeper.file_formats.transactions import Acl
 from zkboot.zookeeper.file_formats.znode_tree import Stat, Znode
 

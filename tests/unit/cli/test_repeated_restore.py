@@ -10,13 +10,13 @@ from unittest.mock import MagicMock
 import pytest
 
 from tests.lab.laptop import run_zkboot_cli
-from zkboot.cli import history_commands, request_sender, restore_command
+from zkboot.cli import history_commands, request_sender, restore_command, subtree_command
 from zkboot.cli.command_hints import make_hint_rewriter
 from zkboot.errors import EndedBySignal, Halted, StaleState, UnknownFact, ZkbootError
 from zkboot.remote import run_command
 from zkboot.remote.request import QUESTION_PREFIX, CommandResult, Request
-from zkboot.restore import subtree_restore, undo_commands
 from zkboot.settings.keys import Aws, Settings
+from zkboot.subtree import live_ensemble, planner, reversal, writer
 
 NOW = 1_793_832_425.0
 TEN_MINUTES_AGO = "2026-11-04T22:37:05.000Z"
@@ -29,13 +29,13 @@ def member(monkeypatch: pytest.MonkeyPatch) -> None:
     for module in (restore_command, request_sender):
         monkeypatch.setattr(module, "load_command_settings", lambda options: Settings("orders", Aws("b")))
     for name in ("build_world", "open_backup_buckets", "print_text_or_json"):
-        monkeypatch.setattr(restore_command, name, MagicMock())
+        monkeypatch.setattr(subtree_command, name, MagicMock())
     comparison = MagicMock(**{"plan.is_empty": False, "past.last_zxid": 0x500000A30})
-    monkeypatch.setattr(subtree_restore, "compare_with_past", MagicMock(return_value=comparison))
-    monkeypatch.setattr(subtree_restore, "make_past_subtree_reader", MagicMock())
-    monkeypatch.setattr(subtree_restore, "LiveEnsemble", MagicMock())
+    monkeypatch.setattr(planner, "compare_with_past", MagicMock(return_value=comparison))
+    monkeypatch.setattr(planner, "make_past_subtree_reader", MagicMock())
+    monkeypatch.setattr(live_ensemble, "LiveEnsemble", MagicMock())
     for name in ("find_bucket_problem", "begin_restore"):
-        monkeypatch.setattr(undo_commands, name, MagicMock(return_value=""))
+        monkeypatch.setattr(reversal, name, MagicMock(return_value=""))
 
 
 def find_advised_flags(errors: str) -> list[str]:
@@ -44,7 +44,7 @@ def find_advised_flags(errors: str) -> list[str]:
 
 @pytest.mark.parametrize("failure", [EndedBySignal(2), StaleState("changed", "run it again"), UnknownFact("no answer")], ids=repr)
 def test_a_restore_that_has_stopped_names_its_transaction(failure: BaseException, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(subtree_restore, "apply_subtree_plan", MagicMock(side_effect=failure))
+    monkeypatch.setattr(writer, "apply_subtree_plan", MagicMock(side_effect=failure))
     errors = run_zkboot_cli(*PATH_RESTORE, "--confirm", "orders", "--json", cluster="").err
     assert find_advised_flags(json.loads(errors)["next_step"]) == ["--before 0x500000a31"]
 

@@ -8,10 +8,10 @@ import pytest
 
 from tests.lab.laptop import run_zkboot_cli
 from zkboot.cli import history_commands, request_sender, restore_command
+from zkboot.history import reader
+from zkboot.history.session_selection import join_into_ranges, parse_selection
 from zkboot.remote import run_command
 from zkboot.remote.request import CommandResult
-from zkboot.restore import history_reader
-from zkboot.restore.session_selection import join_into_ranges, parse_selection
 from zkboot.settings.keys import Aws, Settings
 
 PATH_RESTORE = ("restore", "--path", "/a", "--before", "0x5")
@@ -81,6 +81,6 @@ def test_a_newer_member_answers_during_an_upgrade(monkeypatch: pytest.MonkeyPatc
 
 def test_a_history_that_runs_out_of_memory_names_since(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(history_commands, "open_cluster_backups", lambda options: (None, None, ""))
-    monkeypatch.setattr(history_reader, "read_znode_history", MagicMock(side_effect=MemoryError))
+    monkeypatch.setattr(reader, "read_znode_history", MagicMock(side_effect=MemoryError))
     answer = run_zkboot_cli("history", "/", "--below")
     assert answer.code == 1 and "--since" in answer.err and "bug" not in answer.err

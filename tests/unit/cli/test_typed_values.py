@@ -18,11 +18,11 @@ from zkboot.cli import parser
 from zkboot.cli.command import parse_duration
 from zkboot.cli.command_hints import HintRewriter
 from zkboot.errors import EXIT_USAGE, SettingsError, UsageError
-from zkboot.restore.time_parser import TimeOrZxid, parse_time_or_zxid
-from zkboot.restore.znode_deletion import parse_deletable_path
+from zkboot.history.time_parser import TimeOrZxid, parse_time_or_zxid
 from zkboot.settings import sizing
 from zkboot.settings.keys import KEYS
 from zkboot.settings.loading import load_settings
+from zkboot.subtree.deletion import parse_deletable_path
 from zkboot.text import format_time, quote_for_shell
 from zkboot.zxids import make_zxid
 

@@ -25,6 +25,7 @@ from zkboot.backup import manifest as manifests
 from zkboot.backup.manifest import MANIFEST_SUFFIX, Manifest
 from zkboot.backup.restore_source import RestoreSource
 from zkboot.errors import IncompatibleSettings, UsageError
+from zkboot.history import restore_point_parser
 from zkboot.model import (
     ClusterIdentity,
     ClusterRecord,
@@ -37,13 +38,14 @@ from zkboot.model import (
     Server,
 )
 from zkboot.record import store as records
-from zkboot.restore import datadir_export, planning, plans, restore_point_parser, seed_files, subtree_restore
+from zkboot.restore import datadir_export, planning, plans, seed_files
 from zkboot.restore.file_writer import DataFileWriter, TargetFolders
 from zkboot.restore.stream_verifier import StreamSize, verify_stream
 from zkboot.settings import sizing
 from zkboot.settings.keys import Aws, Backup, Node, Settings
 from zkboot.stream import search, segments, shutdown_reports
 from zkboot.stream.point_in_time import LATEST, RestorePoint
+from zkboot.subtree import planner
 from zkboot.zookeeper.data import folder_contents
 from zkboot.zookeeper.data.generation_file import GenerationFile
 from zkboot.zookeeper.data.quarantine import Quarantine
@@ -169,7 +171,7 @@ def test_a_confirmed_planned_move_goes_to_the_end_that_the_last_reports_prove(
 
 def test_a_path_is_read_as_it_was_in_the_recorded_cluster(site: Site) -> None:
     site.record()
-    past = subtree_restore.make_past_subtree_reader(site.world, site.repository, site.settings, f"{LAST:#x}")("/a")
+    past = planner.make_past_subtree_reader(site.world, site.repository, site.settings, f"{LAST:#x}")("/a")
     assert (past.tree["/a"].data, past.last_zxid, past.timestamp, past.backup_name) == (
         b"three",
         LAST - 1,

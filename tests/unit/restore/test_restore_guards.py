@@ -13,11 +13,12 @@ from tests.unit.streams import START_TIME
 from zkboot.cli import cluster_move, heap_commands, parser, recovery_prompt, restore_command
 from zkboot.errors import StaleState
 from zkboot.operator.preconditions import CommandRefused
-from zkboot.restore import execution, planning, znode_deletion
-from zkboot.restore.subtree_diff import AclChange, CounterAdvance, SubtreePlan, remove_create_permission
-from zkboot.restore.subtree_load import ServerCapacity
-from zkboot.restore.subtree_restore import LiveEnsemble
-from zkboot.restore.subtree_writer import PlanWriter
+from zkboot.restore import execution, planning
+from zkboot.subtree import deletion
+from zkboot.subtree.diff import AclChange, CounterAdvance, SubtreePlan, remove_create_permission
+from zkboot.subtree.live_ensemble import LiveEnsemble
+from zkboot.subtree.server_load import ServerCapacity
+from zkboot.subtree.writer import PlanWriter
 from zkboot.zookeeper.file_formats.transactions import Acl
 
 
@@ -74,7 +75,7 @@ def test_the_confirmation_of_a_deletion_does_not_cover_a_new_znode(site: Site, m
     monkeypatch.setattr(heap_commands, "build_world", lambda _: site.world)
     monkeypatch.setattr(LiveEnsemble, "from_settings", lambda *_: SimpleNamespace(open_session=nullcontext))
     monkeypatch.setattr(heap_commands, "_read_losses", lambda *_: ("", []))
-    monkeypatch.setattr(znode_deletion, "read_subtree", lambda _, path: znode_deletion.Subtree(path, next(czxids), 1))
+    monkeypatch.setattr(deletion, "read_subtree", lambda _, path: deletion.DeletionTarget(path, next(czxids), 1))
     asked: list[str] = []
 
     def decline(effect: str, essentials: str, zxid: None) -> None:

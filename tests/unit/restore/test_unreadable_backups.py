@@ -16,7 +16,8 @@ from zkboot.backup.manifest import CURRENT_SUFFIX, MANIFEST_SUFFIX, VERIFIED_SUF
 from zkboot.cli import backup_commands, cluster_move
 from zkboot.cli.parser import run_command_line
 from zkboot.errors import EXIT_WAITING, UnknownFact, UnreadableObject
-from zkboot.restore import node_backups, source_selection, stream_coverage
+from zkboot.history import stream_coverage
+from zkboot.restore import node_backups, source_selection
 from zkboot.restore.plans import RestoreRequest
 from zkboot.settings.keys import Node, Settings
 from zkboot.stream import search

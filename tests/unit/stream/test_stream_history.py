@@ -10,7 +10,7 @@ from zkboot.backup import catalogue, retention
 from zkboot.backup import manifest as manifests
 from zkboot.backup.manifest import DIFFERS_SUFFIX, MANIFEST_SUFFIX, VERIFIED_SUFFIX
 from zkboot.errors import UsageError
-from zkboot.restore import restore_point_parser, stream_coverage
+from zkboot.history import restore_point_parser, stream_coverage
 from zkboot.restore.planning import find_best_chain
 from zkboot.stream import compaction, point_in_time, search, segments
 from zkboot.upkeep import backup_copies, schedule

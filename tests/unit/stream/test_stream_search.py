@@ -6,7 +6,7 @@ from tests.lab.stream import BACKUPS_PREFIX, STREAMS_PREFIX, make_repository
 from tests.unit.streams import Cluster, TimedTransaction
 from zkboot.backup.manifest import CURRENT_SUFFIX
 from zkboot.backup.repository import BackupRepository
-from zkboot.restore import stream_coverage
+from zkboot.history import stream_coverage
 from zkboot.restore.stream_verifier import verify_stream
 from zkboot.stream import compaction, lineage_markers, replay, search, segments
 from zkboot.stream.lineage_markers import LineageMarker

@@ -15,7 +15,8 @@ import pytest
 from tests.lab.zk_data import LOG_HEADER, default_znodes, pack_log_entry, pack_string, pack_tree, pack_znode, write_snapshot
 from zkboot.backup import file_selection
 from zkboot.errors import DamagedData
-from zkboot.restore import subtree_diff, tree_usage
+from zkboot.history import tree_usage
+from zkboot.subtree import diff
 from zkboot.zookeeper.file_formats import data_files, log_blocks, snapshot_parser, txnlog, znode_tree
 
 HEADER = struct.pack(">4siq", b"ZKSN", 2, -1)
@@ -141,7 +142,7 @@ def read_all(paths: list[str]) -> None:
     counts.load_snapshot(io.BytesIO(content), "")
     counts.rank_subtrees(lambda tally: (tally.znodes, tally.size), 10)
     subtree.load_snapshot(io.BytesIO(content), "")
-    subtree_diff.plan_subtree_restore({}, subtree.znodes, delete_newer=True)
+    diff.plan_subtree_restore({}, subtree.znodes, delete_newer=True)
     for number in range(len(paths)):
         payload = struct.pack(">qiqqi", 100 + number, 1, number + 2, 0, data_files.CLOSE_SESSION)
         subtree.apply_transaction(data_files.LogEntry(number + 2, 0, 0, True, payload), "")

@@ -1,0 +1,13 @@
+"""Reads the past from the backups and the stream. Nothing here writes into an ensemble or a bucket.
+
+| what | modules |
+|---|---|
+| the events of `history` | `reader`, with `stream_coverage` and `znode_events` |
+| the rows with which `history` ends | `rows`, with `session_runs`, `shell_loops`, `session_lives` and `command_marks` |
+| `show`, and the past that `zkboot.subtree` brings back | `past_znodes` |
+| `top` | `tree_usage` |
+| what operators type | `time_parser`, `restore_point_parser`, `session_selection`, `znode_paths` |
+| the commands that messages offer | `printed_commands` |
+
+The output is in `zkboot.cli.history_output` and `zkboot.cli.history_rows`.
+"""

@@ -1,0 +1,43 @@
+"""The access to the serving ensemble, and the limits of its servers."""
+
+from collections.abc import Callable
+from contextlib import AbstractContextManager
+from typing import NamedTuple
+
+from zkboot.errors import ZkbootError
+from zkboot.settings.loading import Settings
+from zkboot.subtree import server_load
+from zkboot.subtree.server_load import ServerCapacity
+from zkboot.world import World
+from zkboot.zookeeper.protocol import client_session
+from zkboot.zookeeper.protocol.client_session import Session
+
+MAX_TRANSACTION_BYTES = (1 << 20) - 1  # a longer transaction would make the clients wait, even if the servers accept it
+REQUEST_OVERHEAD_BYTES = 1024  # the room in a request for everything except its operations
+
+
+class LiveEnsemble(NamedTuple):
+    """The access to the serving ensemble: through this node's own server, as the super user."""
+
+    open_session: Callable[[], AbstractContextManager[Session]]
+    max_transaction_bytes: int
+    max_request_bytes: int = MAX_TRANSACTION_BYTES  # the servers' jute.maxbuffer
+    capacity: ServerCapacity = ServerCapacity()
+
+    @classmethod
+    def from_settings(cls, world: World, settings: Settings) -> "LiveEnsemble":
+        password = world.store.get_secret(settings.aws.secret)
+        if password is None:
+            raise ZkbootError(
+                f"the parameter {settings.aws.secret} is missing in SSM; without it zkboot cannot write every znode"
+            )
+        address = world.metadata.get_instance_identity().address
+        zookeeper = settings.zookeeper
+        return cls(
+            lambda: client_session.open_session(
+                address, zookeeper.client_port, settings.timing.client_timeout, password, world.tls.client_options()
+            ),
+            min(zookeeper.jute_maxbuffer, MAX_TRANSACTION_BYTES) - REQUEST_OVERHEAD_BYTES,
+            zookeeper.jute_maxbuffer,
+            server_load.read_server_capacity(settings, address),
+        )

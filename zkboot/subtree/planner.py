@@ -1,0 +1,230 @@
+"""Compares a past subtree with the live one, and plans what `zkboot restore --path` writes. Nothing is changed here.
+
+The past znodes come from a backup and the stream. With `--session`, `undo` finds the past znodes instead.
+"""
+
+from collections.abc import Callable, Mapping
+from functools import partial
+from typing import NamedTuple
+
+from zkboot.backup.repository import BackupRepository
+from zkboot.errors import UnknownFact, UsageError, ZkbootError
+from zkboot.history import past_znodes, restore_point_parser, znode_paths
+from zkboot.history.printed_commands import format_history_command, format_restore_command
+from zkboot.history.session_selection import SessionSelection, format_session_id
+from zkboot.history.znode_paths import PROTECTED_PATHS, is_in_any_subtree
+from zkboot.operator.preconditions import CommandRefused
+from zkboot.record import store as records
+from zkboot.settings.loading import Settings
+from zkboot.stream import search
+from zkboot.stream.point_in_time import RestoreChain
+from zkboot.subtree import caveats, counters, diff, live_znodes, server_load
+from zkboot.subtree.caveats import KindChange, MissingEphemeral, NewestSubtreeReader
+from zkboot.subtree.diff import SubtreePlan, ZnodesByPath
+from zkboot.subtree.live_ensemble import LiveEnsemble
+from zkboot.subtree.session_changes import Conflict
+from zkboot.text import escape_unprintable, format_time
+from zkboot.world import World
+from zkboot.zookeeper.file_formats.znode_tree import parse_znode_path
+from zkboot.zookeeper.protocol.client_session import IDENTITY_ZNODE, Session
+
+LOST_WRITES_WARNING = (
+    "For Kafka, Solr or ClickHouse that is a loss of writes, which needs repairs (docs/after-lost-writes.md). To take back only"
+    " one session's changes, use its command from"
+)
+
+
+def validate_path(path: str) -> str:
+    """Return the path in ZooKeeper's spelling. Raises UsageError, also for a protected path."""
+    normalized = parse_znode_path(path)
+    top = "/".join(normalized.split("/")[:2])
+    if top in PROTECTED_PATHS:
+        owner = "zkboot's" if top == IDENTITY_ZNODE else "ZooKeeper's"
+        raise UsageError(f"--path {path}: {top} holds {owner} own data, which only a restore of the whole cluster brings back")
+    return normalized
+
+
+class PastSubtree(NamedTuple):
+    """The znodes of a subtree at a restore point, and the facts about that point."""
+
+    tree: ZnodesByPath
+    last_zxid: int  # the last transaction before the restore point
+    timestamp: float  # when that transaction was made, in seconds since 1970
+    backup_name: str  # the backup that ends with that transaction, if the stream does not have the transaction's time; else ""
+    gap_reason: str  # why the znodes are older than the requested restore point; "" if they are not
+    read_newest: NewestSubtreeReader = lambda top, zxid: {}
+    warning: str = ""  # why the clients may have seen other data at the restore point
+    later_writers: Mapping[str, tuple[int, ...]] | None = None  # see `LaterUse`; None if the stream was not searched for them
+
+
+def make_past_subtree(chain: RestoreChain, tree: ZnodesByPath, read_newest: NewestSubtreeReader) -> PastSubtree:
+    timestamp = chain.entry.started_at if chain.last_timestamp is None else chain.last_timestamp
+    backup_name = chain.manifest.name if chain.last_timestamp is None else ""
+    return PastSubtree(tree, chain.last_zxid, timestamp, backup_name, chain.gap_reason, read_newest, chain.warning)
+
+
+def read_cluster_id(world: World, settings: Settings) -> str:
+    """Raises UnknownFact."""
+    recorded = records.read_record(world.store, settings.cluster)
+    if recorded is None:
+        raise UnknownFact(f"cluster {settings.cluster} has no record: zkboot writes it again as soon as the ensemble serves")
+    return recorded[0].cluster_id
+
+
+def make_past_subtree_reader(
+    world: World, repository: BackupRepository, settings: Settings, before: str, branch: str = "/"
+) -> Callable[[str], PastSubtree]:
+    """Return a function that reads a subtree as it was before the typed time or zxid. Raises UsageError, ZkbootError.
+
+    To save memory, the function keeps only `branch` with its ancestors and descendants.
+    """
+    restore_point = restore_point_parser.parse_restore_point(before)
+    cluster_id = read_cluster_id(world, settings)
+    restore_chain = search.find_restore_chain(repository, restore_point, cluster_id)
+    search.require_known_epoch(repository, restore_point, restore_chain)
+    read_newest = partial(caveats.read_newest_subtree, repository, cluster_id)
+
+    def read_past(top: str) -> PastSubtree:
+        tree = past_znodes.read_znodes_at(repository, restore_chain, top, branch=branch)
+        later = counters.find_later_use(past_znodes.read_later_blocks(restore_chain), tree, top)
+        tree = counters.with_needed_counters(repository, restore_chain, tree, later, top, branch)
+        return make_past_subtree(restore_chain, tree, read_newest)._replace(later_writers=later.writers)
+
+    return read_past
+
+
+class SubtreeComparison(NamedTuple):
+    """The past subtree at `path`, and the plan by which `restore --path` would bring it back."""
+
+    path: str
+    past: PastSubtree
+    plan: SubtreePlan
+    kind_changes: tuple[KindChange, ...] = ()
+    kept_acl_paths: tuple[str, ...] = ()  # the znodes whose ACLs stay as they are, because the backup's cannot be trusted
+    missing_ephemerals: tuple[MissingEphemeral, ...] = ()
+    heap_warning: str = ""
+    delete_newer: bool = False
+    selection: SessionSelection | None = None  # None if the whole subtree goes back
+    conflicts: tuple[Conflict, ...] = ()
+    stream_warning: str = ""  # what the stream's later writes mean for this plan
+
+
+def compare_with_past(
+    ensemble: LiveEnsemble, read_past: Callable[[str], PastSubtree], path: str, delete_newer: bool, reuse_numbers: bool = False
+) -> SubtreeComparison:
+    """Compare the live subtree at `path` with its past, which `read_past` gives. Nothing is changed.
+
+    Raises CommandRefused if the znode did not exist at the restore point, or cannot be restored.
+    """
+    with ensemble.open_session() as session:
+        top = find_highest_missing_ancestor(session, path)
+    past = read_past(top)
+    past_znodes_by_path = {
+        name: znode
+        for name, znode in past.tree.items()
+        if is_ancestor_or_in_subtree(name, path) and not is_in_any_subtree(name, PROTECTED_PATHS)
+    }
+    if path not in past_znodes_by_path:
+        later = f"It may have existed later, but {past.gap_reason}. " if past.gap_reason else ""
+        when = describe_restore_point(past._replace(gap_reason=""))
+        raise CommandRefused(
+            f"{path} did not exist {when}: nothing was done. {later}{format_history_command(path)} tells when it did"
+        )
+    with ensemble.open_session() as session:  # only now: reading the past can take minutes
+        session.await_result(session.client.sync_async("/"))
+        current = live_znodes.read_live_subtree(session, path, PROTECTED_PATHS)
+    comparison = compare_znodes(ensemble, path, past._replace(tree=past_znodes_by_path), current, delete_newer, reuse_numbers)
+    return comparison._replace(stream_warning=_describe_lost_writes(comparison))
+
+
+def find_highest_missing_ancestor(session: Session, path: str) -> str:
+    """Return `path` itself if all its ancestors exist."""
+    session.await_result(session.client.sync_async("/"))  # this node's server may be behind
+    return next((name for name in sorted(znode_paths.list_ancestors([path])) if not znode_exists(session, name)), path)
+
+
+def compare_znodes(
+    ensemble: LiveEnsemble, path: str, past: PastSubtree, current: ZnodesByPath, delete_newer: bool, reuse_numbers: bool
+) -> SubtreeComparison:
+    """Plan the writes that turn the `current` znodes into the past ones. Raises CommandRefused if they cannot be written."""
+    kept_acl_paths = caveats.find_untrusted_acls(past.tree, current)
+    wanted = {**past.tree, **{name: past.tree[name]._replace(acl=current[name].acl) for name in kept_acl_paths}}
+    plan = diff.plan_subtree_restore(wanted, current, delete_newer)
+    require_restorable(wanted, current, plan, ensemble.max_request_bytes)
+    if reuse_numbers:
+        plan = plan._replace(counter_advances=())
+    server_load.require_room(plan, ensemble.capacity)
+    kind_changes = tuple(caveats.find_kind_changes(wanted, current, path, past.read_newest))
+    missing_ephemerals = tuple(caveats.find_missing_ephemerals(wanted, current))
+    heap_warning = server_load.describe_need_for_raised_heap(plan, ensemble.capacity)
+    return SubtreeComparison(path, past, plan, kind_changes, kept_acl_paths, missing_ephemerals, heap_warning, delete_newer)
+
+
+def _describe_lost_writes(comparison: SubtreeComparison) -> str:
+    """Return a warning if the plan takes back the writes of several sessions, or if the stream cannot rule that out."""
+    writers, plan = comparison.past.later_writers, comparison.plan
+    if writers is None:
+        return ""
+    paths = {change.path for changes in (plan.ordered_changes, plan.acl_changes) for change in changes}
+    if len({session for path in paths for session in writers.get(path, ())}) > 1:
+        verb = "takes"
+    elif len(paths) > 1 and not paths <= writers.keys():
+        verb = "may take"
+    else:
+        return ""
+    listing = f"`{format_history_command(comparison.path)} --below`"
+    return f"This {verb} back the writes of more than one session. {LOST_WRITES_WARNING} {listing}"
+
+
+def require_restorable(past: ZnodesByPath, current: ZnodesByPath, plan: SubtreePlan, max_request_bytes: int) -> None:
+    """Raise CommandRefused if it is certain that a znode cannot be restored."""
+    for path, znode in current.items():
+        if znode.kind == "ephemeral" and path in past and past[path].kind != "ephemeral":
+            advice = f"stop the client with session {format_session_id(znode.stat.ephemeral_owner)} first"
+            raise CommandRefused(f"{escape_unprintable(path)} is an ephemeral znode now: nothing was done", advice)
+    for change in plan.ordered_changes:
+        if change.max_bytes <= max_request_bytes:  # this upper bound is cheaper than the exact length
+            continue
+        length = live_znodes.measure_request_bytes(change)
+        if length > max_request_bytes:
+            size_advice = f"set zookeeper.jute_maxbuffer = {length} or more on every node"
+            raise CommandRefused(
+                f"{escape_unprintable(change.path)} is larger than the servers accept: nothing was done", size_advice
+            )
+
+
+def znode_exists(session: Session, path: str) -> bool:
+    return live_znodes.await_read(session, path, session.client.exists_async(path)) is not None
+
+
+def is_ancestor_or_in_subtree(name: str, path: str) -> bool:
+    """Whether `name` is the znode `path`, one of its descendants, or one of its ancestors."""
+    return name == path or is_in_any_subtree(name, [path]) or is_in_any_subtree(path, [name])
+
+
+def require_lasting(comparison: SubtreeComparison) -> None:
+    """Raise ZkbootError if the server will delete a restored znode, because that znode is of another kind now."""
+    if expiring := [change for change in comparison.kind_changes if change.may_expire]:
+        others = f" and {len(expiring) - 1:,} more" if len(expiring) > 1 else ""
+        raise ZkbootError(
+            f"the data is restored, but the server will delete {escape_unprintable(expiring[0].describe())}{others}"
+            " when no children are left",
+            advise_on_kind(comparison, expiring[0]),
+        )
+
+
+def advise_on_kind(comparison: SubtreeComparison, change: KindChange) -> str:
+    """With --session, the same command would take the operator's deletion for somebody else's work, and leave it."""
+    steps = "to restore the kind, stop the znode's clients, delete the znode, and run"
+    if comparison.selection is None:
+        return f"{steps} the command again"
+    command = format_restore_command(change.path, comparison.past.last_zxid + 1)
+    return f"{steps} `{command}`. That loses all later writes below the znode"
+
+
+def describe_restore_point(past: PastSubtree) -> str:
+    """Return words such as `as of 2026-11-22T07:16:02Z (transaction 0x500000a30)`."""
+    when = f"backup {past.backup_name}" if past.backup_name else format_time(past.timestamp)
+    gap = f", because {past.gap_reason}" if past.gap_reason else ""
+    warning = f" (WARNING: {past.warning})" if past.warning else ""
+    return f"as of {when} (transaction 0x{past.last_zxid:x}){gap}{warning}"

@@ -1,0 +1,100 @@
+"""The commands that undo `zkboot delete` and `zkboot restore --path`, and the reasons why they may not bring everything back.
+
+A run that continues an interrupted deletion finds only the rest of the subtree, so its own undo brings back only that rest.
+Therefore a deletion keeps a marker below zkboot's znode until it has finished, where a later run on any member finds it.
+"""
+
+from collections.abc import Iterator
+from contextlib import suppress
+
+from kazoo.exceptions import NodeExistsError, NoNodeError
+from kazoo.security import READ_ACL_UNSAFE
+
+from zkboot.backup.repository import BackupRepository
+from zkboot.errors import StaleState, UnknownFact, ZkbootError
+from zkboot.history import command_marks
+from zkboot.history.printed_commands import format_restore_command
+from zkboot.history.session_selection import select_session
+from zkboot.stream import search
+from zkboot.stream.point_in_time import LATEST
+from zkboot.subtree import live_znodes
+from zkboot.subtree.deletion import DeletionTarget, Survey
+from zkboot.subtree.diff import THROWAWAY_CHILD, CounterIncrement, SubtreePlan
+from zkboot.text import format_duration, format_size, format_time, quote_for_shell
+from zkboot.zookeeper.protocol.client_session import IDENTITY_ZNODE, Session
+
+MAX_BUCKET_AGE_SECONDS = 300.0  # a working stream is never this far behind
+RESTORE_BYTES_PER_ZNODE = 2000  # the memory that `restore --path` needs for a znode, besides twice its path and data
+
+
+def find_bucket_problem(session: Session, repository: BackupRepository) -> str:
+    """Return why the bucket may not have the present state of the tree; "" if it has."""
+    identity = session.read_identity()
+    try:
+        chain = search.find_restore_chain(repository, LATEST, identity.cluster_id if identity else "")
+    except UnknownFact as error:
+        return f"it is unknown whether this change can be undone: {error.problem}"
+    except ZkbootError as error:
+        return f"this change cannot be undone, unless you first run `zkboot backup`: {error.problem}"
+    if chain.age_seconds > MAX_BUCKET_AGE_SECONDS:
+        return (
+            f"the undo may bring back only the state of {format_duration(chain.age_seconds)} ago, which is the newest in the"
+            " bucket, unless you first run `zkboot backup`"
+        )
+    return ""
+
+
+def find_memory_problem(subtree: DeletionTarget, survey: Survey, limit_bytes: int) -> str:
+    """Return why one `restore --path` on this member probably cannot hold the subtree; "" if it can."""
+    needed_bytes = subtree.znode_count * (RESTORE_BYTES_PER_ZNODE + 2 * survey.size / max(survey.znode_count, 1))
+    if needed_bytes <= limit_bytes:
+        return ""
+    return (
+        f"the undo needs about {format_size(needed_bytes)} of memory, but a command may use only {format_size(limit_bytes)} here,"
+        " so you would have to restore the subtree in parts (docs/memory-limit.md)"
+    )
+
+
+def begin_deletion(session: Session, subtree: DeletionTarget) -> Iterator[str]:
+    """Write the deletion's marker, and yield the sentences with the commands that undo the deletion."""
+    yield f"to undo this, run `{format_restore_command(subtree.path, session.client.last_zxid + 1)}`"
+    _write_mark(session, "delete")
+    path = _get_marker_path(subtree)
+    try:
+        with suppress(NoNodeError):  # an operator has deleted a copied /zkboot
+            session.await_result(session.client.create_async(path, acl=READ_ACL_UNSAFE))
+    except NodeExistsError:
+        marker = session.await_result(session.client.get_async(path))[1]
+        yield (
+            f"an unfinished run began to delete this subtree at {format_time(marker.created)}: if you have not undone that run,"
+            f" the undo also needs `{format_restore_command(subtree.path, marker.czxid)}`, which goes back to that time"
+        )
+
+
+def end_deletion(session: Session, subtree: DeletionTarget) -> None:
+    """Delete the marker. A marker that stays does no harm, because no later znode has the same czxid."""
+    with suppress(NoNodeError, ZkbootError):
+        session.await_result(session.client.delete_async(_get_marker_path(subtree)))
+
+
+def begin_restore(session: Session, path: str, plan: SubtreePlan, has_stream: bool) -> str:
+    """Mark the session as that of a restore, and return the sentence with the command that takes back its writes."""
+    _write_mark(session, "restore")
+    session.await_result(session.client.sync_async("/"))  # the answer sets `last_zxid`
+    top = min([path, *(change.path for change in plan.ordered_changes), *(acls.path for acls in plan.acl_changes)], key=len)
+    selection = select_session(session.client.client_id[0]) if has_stream else None
+    command = format_restore_command(top, session.client.last_zxid + 1, selection) + " --delete-newer" * bool(plan.creations)
+    if has_stream:
+        return f"to undo this, run `{command}`"
+    if any(change.path == top for change in plan.creations):  # no restore can go back to a znode that does not exist
+        command = f"zkboot delete {quote_for_shell(path)}"
+    return f"to undo this, run `{command}`. The stream is off, so that also takes back the clients' later writes in the subtree"
+
+
+def _write_mark(session: Session, command: str) -> None:
+    with suppress(StaleState):  # an operator has deleted a copied /zkboot
+        live_znodes.commit_transaction(session, [CounterIncrement(command_marks.MARK_BY_COMMAND[command], THROWAWAY_CHILD, None)])
+
+
+def _get_marker_path(subtree: DeletionTarget) -> str:
+    return f"{IDENTITY_ZNODE}/deleting-{subtree.czxid:x}"
