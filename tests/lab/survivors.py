@@ -5,7 +5,7 @@ They terminate machines, and read from the logs which survivor has the newest da
 
 import json
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from typing import Any, NamedTuple
 
@@ -77,7 +77,7 @@ def wait_for_replacements(zk: Group, size: int, generation: int) -> None:
     assert_generation_created(zk, generation)
 
 
-def answer_halt(zk: Group) -> str:
+def answer_halt(zk: Group, before_typing: Callable[[str], None] = lambda command: None) -> str:
     """Wait until `zkboot status` reports a halt, and type the one command that it names. Returns that command."""
 
     def find_halt() -> tuple[Machine, str] | None:
@@ -89,6 +89,7 @@ def answer_halt(zk: Group) -> str:
     assert len(offered) == 1 and "ensemble.require_lossless forbids" in status, status
     command, instance_id = offered[0]
     machine = zk.machines[instance_id] if instance_id else halted
+    before_typing(command)
     done = machine.zkboot(*command.split(), "--confirm", zk.plan.cluster, timeout=LONG_TIMEOUT_SECONDS)
     assert done.returncode == EXIT_DONE, done.stdout
     return str(command)

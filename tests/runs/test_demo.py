@@ -117,6 +117,7 @@ def test_every_state_is_reached_and_no_write_is_lost(tmp_path: Path) -> None:
             healed, gap, lost = row(text, event)
             assert healed.endswith(" s") and gap.endswith(" s") and lost == "0", text
         healed, _, lost = row(text, "all lose power and their disks")
+        assert "halted: too few voters" in text and "zkboot restore --confirm zk" in text
         assert healed.endswith(" s") and "limits says “100 per second” again" in text
         (there, acknowledged) = re.search(r"(\d+) of (\d+) acknowledged writes are there", text).groups()  # type: ignore[union-attr]
         assert int(acknowledged) - int(there) == int(lost) < int(there)

@@ -4,6 +4,7 @@ import pytest
 
 from tests.lab.region import Region
 from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS
+from tests.lab.settings import ALLOW_LOSS
 from tests.lab.survivors import create_reported_ensemble, terminate_without_replacement, wait_for_replacements
 
 RARELY = {"timing": {"recover_interval": 3600}}
@@ -11,7 +12,7 @@ RARELY = {"timing": {"recover_interval": 3600}}
 
 @pytest.mark.slow
 def test_a_lost_majority_and_a_command_on_another_member(region: Region) -> None:
-    zk = create_reported_ensemble(region, 3, settings=RARELY)
+    zk = create_reported_ensemble(region, 3, settings=RARELY | ALLOW_LOSS)
     _, *gone = zk.living
     terminate_without_replacement(region, gone)
     wait_for_replacements(zk, 3, 2)

@@ -12,6 +12,7 @@ from tests.lab.scenario_helpers import (
     wait_voters_and_observers,
     watch_launches,
 )
+from tests.lab.settings import ALLOW_LOSS
 
 
 @pytest.mark.long
@@ -36,7 +37,7 @@ def test_observers_join_and_never_vote(region: Region) -> None:
 @pytest.mark.slow
 def test_an_observer_keeps_the_data_when_all_voters_are_lost(region: Region) -> None:
     """The observer begins the next generation with its data. It votes until the new instances of the voters' group do."""
-    zk, far = region.group(3), region.group(1, name="zk.observers", cluster="zk")
+    zk, far = region.group(3, settings=ALLOW_LOSS), region.group(1, name="zk.observers", cluster="zk", settings=ALLOW_LOSS)
     wait_voters_and_observers(zk, far, 3, 1)
     (observer,) = far.living
     with ensemble.client(observer.address) as client:

@@ -125,6 +125,8 @@ def test_an_instance_is_terminated_and_a_lost_record_is_put_back(zk: Group) -> N
     names = {"BUCKET": BUCKET, "CLUSTER": CLUSTER}
     newest = type_block("halted.md", "list-object-versions", names).splitlines()[0].split("\t")[1]
     type_block("halted.md", "copy-object", names | {"=ID": f"={newest}"})
+    zk.wait_until(lambda: "require_lossless forbids" in run_zkboot_cli("status").out, "the next halt", LONG_TIMEOUT_SECONDS)
+    run_zkboot_ok("restore", *CONFIRM)
     zk.wait_serving(1, LONG_TIMEOUT_SECONDS)
     with ensemble.client(zk.leader().address, 30) as client:
         assert client.exists("/kept")

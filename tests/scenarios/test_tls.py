@@ -29,7 +29,7 @@ from tests.lab.scenario_helpers import (
     watch_launches,
 )
 from tests.lab.settings import LONG_TIMEOUTS, WITH_TLS, deep_merge, zookeeper_home
-from tests.lab.survivors import list_ledger_znodes
+from tests.lab.survivors import answer_halt, list_ledger_znodes
 from tests.lab.tls import create_tls_ensemble, has_switched, read_super_password, tls_stages, write_client_pem
 from tests.scenarios.by_hand import adopt_machine
 from zkboot.errors import ZkbootError
@@ -172,6 +172,7 @@ def test_without_the_setting_an_ensemble_keeps_what_it_has(region: Region, befor
     _, held = write_and_back_up_znodes(zk)
     for machine in zk.living:
         region.lose(machine)
+    answer_halt(zk)
     zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
     assert held <= list_ledger_znodes(zk) and tls_stages(zk) == [level] * 3
 

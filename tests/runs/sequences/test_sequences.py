@@ -18,10 +18,11 @@ LONG = (
     "alone copy-refused:serving rehearsal all-terminated",
     "zone-lost",  # and then one more instance may fail
     "broken-request:serving",
-    "container majority-dies",
-    "containers patch all-die:serving",
+    "lossy container majority-dies",
+    "lossy containers patch all-die:serving",
+    "majority-dies:serving all-die",  # an operator accepts each loss
     "acls all-lose-power:serving acls-change restart",
-    "alone copy-ahead:serving",
+    "alone lossy copy-ahead:serving",
     "alone backups-deleted all-terminated",
     "alone scaled-to-zero copy-refused:serving region-lost",
     "backup/AWS out/all",

@@ -10,6 +10,7 @@ from tests.lab.group import Group
 from tests.lab.machines import Machine
 from tests.lab.on_call import type_block
 from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, assert_generation_created, assert_no_write_lost
+from tests.lab.survivors import answer_halt
 from tests.scenarios.alarms.reader import AlarmReader
 from tests.scenarios.alarms.skipped_time import MINUTE
 from tests.scenarios.alarms.story import AlarmStory
@@ -71,6 +72,7 @@ def test_the_wait_for_dead_hosts_is_ended(story: AlarmStory) -> None:
     with assert_no_write_lost(zk), lose_two_hosts(story, zk) as (reader, hosts):
         reader.follow("#end-the-wait")
         hosts.type_block("terminate-instances --instance-ids")
+        answer_halt(zk)
         reader.type("zkboot status --wait")
         zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
     assert_generation_created(zk, 2)

@@ -23,6 +23,7 @@ from tests.lab.scenario_helpers import (
     watch_launches,
 )
 from tests.lab.status_checks import closed_ports
+from tests.lab.survivors import answer_halt
 from tests.lab.zk_data import without_newest_lists, write_snapshot
 from tests.scenarios.alarms.skipped_time import HOUR, MINUTE
 from tests.scenarios.alarms.story import AlarmStory
@@ -82,9 +83,16 @@ def test_the_record_is_deleted_and_the_member_reboots(story: AlarmStory) -> None
         type_block("halted.md", "copy-object", names | {"=ID": f"={newest}"})
 
 
-def test_the_only_host_is_lost_and_its_successor_restores(story: AlarmStory) -> None:
+def test_the_only_host_is_lost_and_an_operator_restores(story: AlarmStory) -> None:
     zk = story.launch(1)
     story.region.lose(zk.leader())
+    with story.alarm("no-quorum") as quorum_reader, story.alarm("halted") as reader:
+        quorum_reader.look("zkboot status", "halted:")
+        quorum_reader.follow("halted.md")
+        reader.run_the_mails_command("require_lossless forbids", "`zkboot restore")
+        reader.follow("halted.md")
+        reader.follow("#a-recovery-may-lose-writes")
+        assert answer_halt(zk).startswith("restore")
     with story.alarm("new-generation") as reader:
         reader.run_the_mails_command("writes after transaction … may be missing")
         reader.follow("after-lost-writes.md")

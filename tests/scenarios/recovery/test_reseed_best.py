@@ -10,6 +10,7 @@ from tests.lab.group import Group
 from tests.lab.machines import Machine
 from tests.lab.region import Region
 from tests.lab.scenario_helpers import read_cluster_record, wait_for_log_line
+from tests.lab.settings import ALLOW_LOSS
 from tests.lab.survivors import (
     assert_earlier_writes_kept,
     count_reseeds,
@@ -29,7 +30,7 @@ def test_the_higher_epoch_is_chosen_over_the_higher_zxid(region: Region) -> None
 
     The other survivor took part in the next election.
     """
-    zk = create_reported_ensemble(region, 5)
+    zk = create_reported_ensemble(region, 5, settings=ALLOW_LOSS)
     leader, followers = zk.leader(), zk.followers()
     with assert_earlier_writes_kept(zk):
         write_on_one_alone(zk, leader, followers)
@@ -86,7 +87,7 @@ def epoch(machine: Machine) -> int:
 
 @pytest.mark.long
 def test_of_two_equal_survivors_one_seeds(region: Region) -> None:
-    zk = create_reported_ensemble(region, 5)
+    zk = create_reported_ensemble(region, 5, settings=ALLOW_LOSS)
     gone, survivors = zk.living[:3], zk.living[3:]
     seed, left = sorted(survivors, key=lambda machine: machine.instance_id)  # of equal data, the lowest id seeds
     with assert_earlier_writes_kept(zk):

@@ -23,7 +23,7 @@ from tests.lab.scenario_helpers import (
     read_row_name,
     wait_for_log_line,
 )
-from tests.lab.settings import NO_AUTO_RESTORE, NO_STREAM
+from tests.lab.settings import ALLOW_LOSS, NO_AUTO_RESTORE, NO_STREAM
 from tests.lab.stream_checks import list_stored_segments
 from tests.lab.survivors import (
     create_reported_ensemble,
@@ -42,7 +42,7 @@ AGE_PRECISION_SECONDS = 2  # an age is the difference of two times that have who
 @pytest.mark.long
 def test_turns_that_take_longer_than_a_report_stands_hold_nobody_up(region: Region) -> None:
     """Each turn writes a new report, and uses this report."""
-    zk = create_reported_ensemble(region, 3, settings={"timing": {"report_interval": 0.1}})
+    zk = create_reported_ensemble(region, 3, settings=ALLOW_LOSS | {"timing": {"report_interval": 0.1}})
     survivor, *gone = zk.living
     with assert_no_write_lost(zk) as ledger:
         cut_power_one_by_one(ledger, region, gone)
@@ -59,7 +59,7 @@ def test_only_data_of_an_older_generation_is_left(region: Region, has_stream: bo
 
     Only an operator can go back to this data, with a backup of it. A stream carries that backup on to the newest data.
     """
-    zk = create_reported_ensemble(region, 4, settings=NO_AUTO_RESTORE if has_stream else NO_STREAM)
+    zk = create_reported_ensemble(region, 4, settings=NO_AUTO_RESTORE if has_stream else NO_STREAM | ALLOW_LOSS)
     with Ledger(zk) as ledger:
         ledger.wait_writing()
         kept = list_ledger_znodes(zk)

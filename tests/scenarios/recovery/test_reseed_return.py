@@ -19,6 +19,7 @@ from tests.lab.scenario_helpers import (
     wait_for_log_line,
     watch_launches,
 )
+from tests.lab.settings import ALLOW_LOSS
 from tests.lab.stage import Stage
 from tests.lab.survivors import (
     count_reseeds,
@@ -47,7 +48,7 @@ def test_a_partitioned_minority_returns_after_the_reseed(stage: Stage) -> None:
         region = stage.region(Namespaces())
     except NotPossibleHere as reason:
         pytest.skip(f"SKIPPED, NOT PROVED: {reason}")
-    zk = create_reported_ensemble(region, 5)
+    zk = create_reported_ensemble(region, 5, settings=ALLOW_LOSS)
     old = zk.followers()[0]
     *gone, seed = [machine for machine in zk.living if machine is not old]
     with assert_no_write_lost(zk) as ledger, ExitStack() as partitions:

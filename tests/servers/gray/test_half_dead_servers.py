@@ -20,6 +20,7 @@ from tests.lab.scenario_helpers import (
     watch_launches,
 )
 from tests.lab.settings import deep_merge
+from tests.lab.survivors import answer_halt
 from tests.lab.tls import write_client_pem
 from tests.tools.apps.lab import NAME, hosted, records
 from tests.tools.bench import half_dead
@@ -133,6 +134,7 @@ def test_two_of_three_hang_and_the_successor_names_the_page(region: Region, watc
     assert region.lifecycle(second) == "InService" and read_row_name(successor) == "await_election"
     assert "aws ec2" not in successor.zkboot("plan").stdout
     region.terminate(second)  # the manual's last step, if the instance does not come back
+    answer_halt(zk)
     zk.wait_serving(3, LONG_TIMEOUT_SECONDS)
     assert_generation_created(zk, 2)
     watched.wait_alarm("new-generation")

@@ -15,7 +15,7 @@ from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, assert_generation_c
 from tests.lab.stream_checks import EnsembleKilled, streamed_write_numbers
 
 pytestmark = pytest.mark.long
-SETTINGS = {"backup": {"stream": "on"}, "ensemble": {"auto_restore": 3600}}
+SETTINGS = {"backup": {"stream": "on"}, "ensemble": {"auto_restore": 3600, "require_lossless": False}}
 
 
 @pytest.fixture

@@ -9,6 +9,7 @@ from tests.lab.ledger import Ledger
 from tests.lab.region import Region
 from tests.lab.restores import ensure_current_backup
 from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, StepFaults, assert_no_write_lost, read_cluster_record
+from tests.lab.settings import ALLOW_LOSS
 from tests.lab.stream_checks import WITH_STREAM, measure_loss_after_power_cut, streamed_write_numbers
 
 pytestmark = pytest.mark.slow
@@ -81,7 +82,7 @@ def test_a_seed_sends_its_writes_before_its_first_boot_has_ended(region: Region)
 @pytest.mark.parametrize("seconds", [1, 3, 5, 8])
 @pytest.mark.parametrize("ended", [2, 3], ids=["reseed", "restore"])
 def test_a_new_generation_loses_less_than_four_seconds(region: Region, ended: int, seconds: int) -> None:
-    zk = region.group(3)
+    zk = region.group(3, settings=ALLOW_LOSS)
     zk.wait_serving(3)
     ensure_current_backup(zk, zk.leader())
     with Ledger(zk) as ledger:

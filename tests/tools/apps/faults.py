@@ -13,7 +13,7 @@ from tests.lab.quorum import count_keepalive_connections
 from tests.lab.region import Region
 from tests.lab.restores import CONFIRM, ensure_current_backup
 from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, assert_generation_created, read_cluster_record
-from tests.lab.survivors import have_all_reported
+from tests.lab.survivors import answer_halt, have_all_reported
 from tests.tools.apps.balancer import FASTER, pace
 from tests.tools.apps.lab import hosted, records
 from zkboot.settings.keys import Timing, Zookeeper
@@ -81,7 +81,7 @@ def change(zk: Group, last_work: Work) -> None:
 
 
 def majority(zk: Group, last_work: Work) -> None:
-    """The survivor was rebooting, and the stream was behind."""
+    """The survivor was rebooting, and the stream was behind. An operator goes on without the last writes."""
     generation, survivor = read_cluster_record(zk)["generation"], zk.followers()[0]
     others = [machine for machine in zk.living if machine is not survivor]
     with zk.region.deny("s3:PutObject", *others):
@@ -92,6 +92,7 @@ def majority(zk: Group, last_work: Work) -> None:
     for machine in others:
         zk.region.lose(machine)
     survivor.power_on()
+    answer_halt(zk)
     whole(zk, generation + 1)
 
 

@@ -1,13 +1,17 @@
-"""The story of docs/dead-hosts.md: two hosts die, and an operator brings one back. No write may be lost.
+"""The stories of docs/dead-hosts.md: two hosts die, and an operator brings one back, or goes on without their disks.
 
 Nobody can break AWS's hardware on purpose. An instance without a network fails EC2's status checks too, until it boots again.
 """
 
+import re
+import shlex
 import time
 from typing import Any
 
 from tests.tools.aws_check.laptop import OPERATOR, RESCUER, VIEWER
+from tests.tools.aws_check.operating import expect
 from tests.tools.aws_check.scene import DeadHosts, Scene, ids
+from zkboot.errors import EXIT_HALTED
 
 SOON = "systemd-run --quiet --on-active=10"  # Systems Manager must send its answer first
 LOSE_POWER = "systemctl poweroff --force --force"  # an emulated instance may not change its network, and still counts as running
@@ -34,6 +38,21 @@ def bring_one_back(scene: Scene) -> None:
         marking_seconds, waiting["LifecycleState"], waiting["HealthStatus"], lifecycle_after_start, time.monotonic() - began
     )
     scene.until_serving(3, dead)
+
+
+def accept_loss(scene: Scene) -> None:
+    """Without shutdown reports, zkboot must halt. The operator types the one command of `zkboot status` as it is printed."""
+    dead = ids(scene.followers())
+    for instance in dead:
+        scene.shell.run(instance, f"{SOON} {LOSE_POWER}")
+    scene.until(lambda: "leader" not in scene.tell().voters.values(), "the quorum is lost")
+    scene.laptop.client(RESCUER, "ec2").terminate_instances(InstanceIds=dead)
+    scene.wait(EXIT_HALTED)
+    status = scene.laptop.run(VIEWER, "status", codes=[EXIT_HALTED])
+    offered = re.findall(r"`zkboot ((?:reseed|restore|create)[^`]*)`", status)
+    expect(len(offered) == 1, f"`zkboot status` does not name exactly one command that goes on:\n{status}")
+    scene.laptop.confirmed(*shlex.split(offered[0]))
+    scene.until_done(3, dead)
 
 
 def kill_hosts(scene: Scene, dead: list[str]) -> tuple[str, float]:

@@ -124,8 +124,9 @@ STORIES = (
     Story("shrink", "the group goes from 5 to 3", 4, watched(partial(operating.scale, size=3)), members=5),
     Story("reboot", "2 of 3 are rebooted at once", 3, reboot),
     Story("dead", "2 of 3 hosts die, and an operator brings one back", 22, dead_hosts.bring_one_back, members=5),
-    Story("majority", "2 of 3 are terminated at once", 6, majority, may_lose=True),
-    Story("restore", "all are terminated, and the data come back from the bucket", 7, restore, True, back_up),
+    Story("lost", "2 of 3 are lost without a shutdown, and an operator types one command", 7, dead_hosts.accept_loss, True),
+    Story("majority", "2 of 3 are terminated at once", 6, majority),
+    Story("restore", "all are terminated, and the data come back from the bucket", 7, restore, prepare=back_up),
     Story("change", "a changed setting replaces all members, one by one", 18, operating.change, members=4),
     Story(
         "back", "a bad setting stops at the first instance, and the next apply goes back", 15, watched(operating.back), members=5

@@ -11,7 +11,7 @@ from rich.console import Console
 from rich.table import Table
 
 from tests.lab.isolation import isolate
-from tests.lab.settings import WITH_TLS
+from tests.lab.settings import ALLOW_LOSS, WITH_TLS
 from tests.lab.stage import Stage
 from tests.tools.crash.choice import IN_EACH_STORY, ONCE
 from tests.tools.crash.play import Outcome, every_case, play
@@ -50,7 +50,7 @@ def main() -> int:
     cases = played.chosen(parser, ONCE if options.once else IN_EACH_STORY if options.stories else every_case(), options.only)
     if options.again:
         RESULTS.forget(cases)
-    stage = Stage(WITH_TLS)
+    stage = Stage(WITH_TLS | ALLOW_LOSS)
     try:
         played.play_all(console, RESULTS, cases, lambda case: play(stage, case))
     except played.Stopped:

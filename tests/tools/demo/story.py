@@ -22,6 +22,7 @@ from tests.lab.narrator import SHORT_ID_LENGTH, Narrator
 from tests.lab.region import Region
 from tests.lab.settings import FAST_SETTINGS, WITH_TLS
 from tests.lab.stream_checks import list_stored_segments
+from tests.lab.survivors import answer_halt
 from tests.tools.apps.lab import hosted, judged
 from zkboot.backup import manifest
 from zkboot.settings.keys import Timing, Zookeeper
@@ -37,7 +38,7 @@ LOOK_EVERY = 0.2  # seconds between two looks while the region is only watched
 # Of all log messages, the story quotes only those that tell a decision or its result.
 QUOTED = re.compile(
     r"creating cluster|is stuck|joined as server \d+(;|, replacing)|leaves the configuration|with its own data"
-    r"|too few voters remain|history may have gone back|halted"
+    r"|too few voters remain|history may have gone back|halted: (?!too few voters)"
 )
 
 
@@ -187,6 +188,10 @@ class Story:
             self.at_once(list(zk.living), self.region.lose)
             self.disks_lost = self.ledger.seconds
             self.narrator.does("nothing is left but the bucket: a backup, and what each member sent every few seconds")
+            halted = zk.wait_until(lambda: [one for one in zk.living if one.said("halted:")], "zkboot halts", DEADLINE)[0]
+            message = re.sub(r".*(halted: .*) \(lost: .*\),", r"\1 (…),", halted.said("halted:"))
+            self.narrator.happens(halted.instance_id, message, quoted=True)
+            answer_halt(zk, lambda command: self.narrator.does(f"zkboot {command} --confirm {zk.plan.cluster}"))
             self.until_serving(3)
         self.reached(f"three new machines, with the data from the bucket: {self.members(zk)}")
 

@@ -12,7 +12,7 @@ from tests.tools.sequences import model
 from tests.tools.sequences.client import Connection
 from tests.tools.sequences.copies import is_marked
 from tests.tools.sequences.events import SOON, at_once
-from tests.tools.sequences.operator import Advice, read
+from tests.tools.sequences.operator import PROOF_IS_MISSING, Advice, read
 from tests.tools.sequences.scene import Scene, voters_of
 from tests.tools.sequences.znodes import Tree
 
@@ -85,7 +85,7 @@ def of_marks(scene: Scene) -> Iterator[str]:
 def may_halt(scene: Scene, advice: Advice) -> bool:
     """Whether the manual allows this halt. After an interruption of both streams, the one to the copy may have resumed first."""
     copy_may_have_more = scene.copy_is_ahead or any(excuse.seconds == math.inf for excuse in scene.excuses)
-    allowed = {ONLY_VOTER_IS_STUCK: True, COPY_HAS_MORE: copy_may_have_more}
+    allowed = {ONLY_VOTER_IS_STUCK: True, COPY_HAS_MORE: copy_may_have_more, PROOF_IS_MISSING: bool(scene.excuses)}
     return (
         scene.bucket_was_deleted or "--abort" in advice.words or any(allowed[halt] for halt in allowed if halt in advice.message)
     )
@@ -99,6 +99,9 @@ def of_words(scene: Scene, history: model.History, typed: list[Advice]) -> Itera
         )
     if scene.generation > 1 and not (scene.majority_has_gone or scene.commands or scene.bucket_was_deleted):
         yield "a new generation has begun, although enough voters remained"
+    allows_loss = scene.zk.plan.settings.get("ensemble", {}).get("require_lossless") is False
+    if not (allows_loss or scene.commands or all(one.whole for one in history.generations)):
+        yield "a generation may lack writes, although no operator has agreed"
     for advice in typed:
         if advice.halted and not may_halt(scene, advice):
             yield f"it does not go on by itself: {advice.message}"

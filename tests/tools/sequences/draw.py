@@ -22,6 +22,7 @@ WORDS = {
     "five": "it has five voters",
     "observers": "a second group has an observer",
     "late": "successors are launched only when nothing goes on without them",
+    "lossy": "ensemble.require_lossless is off, so no operator has to accept a loss",
     "plain": "the copy is a plain bucket, and the other region uses it as its first bucket",
     "acls": "ACLs change while the servers write their last snapshot before the first backup",
     "containers": "every second write is a container of go-zookeeper, so the digests never match",
@@ -116,6 +117,7 @@ def drawn(seed: int) -> Sequence:
     while True:
         words = {*choose.choices(list(ensembles), list(ensembles.values())), choose.choice(("", "late"))}
         words |= {word for word, share in CLIENTS.items() if choose.random() < share}
+        words |= {"lossy"} if seed % 5 < 2 else set()
         sequence = Sequence(seed, (), frozenset(words - {""} | ({"plain"} if seed % 6 == 0 else set())))
         for _ in range(choose.choice((2, 2, 3, 3, 4))):
             name = following(sequence, choose, with_copy)

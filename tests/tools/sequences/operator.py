@@ -1,4 +1,4 @@
-"""The operator after the last event, who waits until the ensemble is whole, and types only what zkboot prints."""
+"""The operator, who accepts an unavoidable loss, waits until the ensemble is whole, and types only what zkboot prints."""
 
 import re
 import shlex
@@ -9,7 +9,7 @@ from typing import NamedTuple
 from tests.lab.machines import Machine
 from tests.tools.sequences import events
 from tests.tools.sequences.client import Connection
-from tests.tools.sequences.scene import CONFIRM, LONG, Scene, Wrong, voters_of
+from tests.tools.sequences.scene import CONFIRM, LONG, Scene, Wrong, has_halted, voters_of
 from tests.tools.sequences.znodes import Tree
 
 GLANCE = 8.0  # seconds without progress until the operator looks for a halt
@@ -17,6 +17,7 @@ PATIENCE = 5  # glances until the command in a message that only waits is typed
 LIMIT = 14  # glances until a wait counts as one without a limit: longer than two of `timing.start_limit`, and what follows
 MOST_COMMANDS = 4
 PRINTED = re.compile(r"`(?:sudo )?((?:zkboot (?:restore|reseed|create|adopt)|aws ec2 \w+-instances)[^`]*)`(?: on (i-\w+))?")
+PROOF_IS_MISSING = "ensemble.require_lossless forbids"
 COMPARE = r"`zkboot (restore --path [^`]* --dry-run)`"
 
 
@@ -58,6 +59,18 @@ def settle(scene: Scene) -> list[Advice]:
             said = "".join(f"\n  {machine.instance_id}: {plan}" for machine, plan in plans.items())
             raise Wrong(f"{'the printed commands do not help' if advice else 'it waits, and names no command'}:{said}")
     return typed
+
+
+def accept_loss(scene: Scene) -> Advice | None:
+    """Type the offered command if zkboot has halted because it cannot prove that nothing was lost, and return it."""
+    if not scene.is_halted():
+        return None
+    plans = {machine: machine.zkboot("plan").stdout.strip() for machine in scene.living if machine.on and has_halted(machine)}
+    advice = next((one for one in advised(scene, plans) if PROOF_IS_MISSING in one.message), None)
+    if advice is None or is_nothing_left(scene, plans):
+        return None
+    follow(scene, advice)
+    return advice
 
 
 def back_up(scene: Scene) -> bool:

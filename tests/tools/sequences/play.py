@@ -16,13 +16,13 @@ from tests.lab.laptop import CLUSTER, SsmAgents, open_stack_region
 from tests.lab.machines import Machine
 from tests.lab.network import Namespaces
 from tests.lab.region import Region
-from tests.lab.settings import WITH_TLS, deep_merge
+from tests.lab.settings import ALLOW_LOSS, WITH_TLS, deep_merge
 from tests.tools.apps.lab import judged as applications
 from tests.tools.sequences import checks, copies, events, model, odd
 from tests.tools.sequences.client import PAUSE, SESSION
 from tests.tools.sequences.draw import Sequence, Step
 from tests.tools.sequences.events import EVENTS
-from tests.tools.sequences.operator import Advice, NothingIsLeft, back_up, replace_wrong_members, settle
+from tests.tools.sequences.operator import Advice, NothingIsLeft, accept_loss, back_up, replace_wrong_members, settle
 from tests.tools.sequences.remembered import Remembered
 from tests.tools.sequences.scene import LONG, ROLES, Scene, Wrong
 from zkboot.aws.imds import OBSERVER_GROUP_SUFFIX
@@ -93,6 +93,7 @@ def attempt(sequence: Sequence) -> tuple[str, str]:
 def staged(sequence: Sequence) -> Iterator[Scene]:
     """Open a region with groups that are still empty."""
     tables = [SETTINGS, WITH_TLS if "applications" in sequence.words else {}]
+    tables += [ALLOW_LOSS] * ("lossy" in sequence.words)
     tables += [odd.SNAPSHOT_SETTINGS] * (events.SNAPSHOTS in sequence.needs)
     tables += [EVENTS[step.event].settings for step in sequence.steps]
     tables += [copies.settings("plain" in sequence.words)] * (events.COPY in sequence.needs)
@@ -161,8 +162,7 @@ def settled(scene: Scene, sequence: Sequence) -> tuple[list[Advice], list[str]]:
             judge = stack.enter_context(applications(scene.zk)) if "applications" in sequence.words else None
             if "idle" in sequence.words:
                 scene.writer.rest()
-            strike_all(scene, sequence)
-            typed = settle(scene)
+            typed = strike_all(scene, sequence) + settle(scene)
             replace_wrong_members(scene)
     except Wrong as wrong:
         return [], [str(wrong)]
@@ -198,8 +198,9 @@ def first_backup(scene: Scene, sequence: Sequence) -> None:
     scene.within(LONG, lambda: scene.writer.acknowledged > scene.backed_up + 1)
 
 
-def strike_all(scene: Scene, sequence: Sequence) -> None:
-    """An event that lasts ends when the next one has reached its moment."""
+def strike_all(scene: Scene, sequence: Sequence) -> list[Advice]:
+    """An event that lasts ends when the next one has reached its moment. Returns what had to be typed for those moments."""
+    typed: list[Advice] = []
     lasting: events.End = None
     for number, step in enumerate(sequence.steps, 1):
         if not any(machine.on for machine in scene.living):
@@ -216,6 +217,9 @@ def strike_all(scene: Scene, sequence: Sequence) -> None:
         scene.tell(f"{step.event} {struck}")
         former, lasting = lasting, event.strike(scene, struck) if struck else scene.missed(f"nobody is there for {step}")
         came = scene.within(MOMENT * (3 if scene.running() else 1), reached(), stretched=False)
+        if step.until != "now" and (advice := accept_loss(scene)):
+            typed.append(advice)
+            came = scene.within(3 * MOMENT, reached(), stretched=False)
         scene.tell(f"{step.event}: {step.until}" + " has not come" * (not came))
         if former:
             former()
@@ -223,6 +227,7 @@ def strike_all(scene: Scene, sequence: Sequence) -> None:
         lasting()
     scene.end_all()
     scene.launches(True)
+    return typed
 
 
 def moment(scene: Scene, step: Step) -> Callable[[], Callable[[], bool]]:
