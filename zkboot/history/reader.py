@@ -3,7 +3,6 @@
 import heapq
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from copy import deepcopy
 from functools import partial
 from math import inf
 from typing import NamedTuple
@@ -77,13 +76,17 @@ def _read_history(
     depth = SubtreeDepth.ALL if include_descendants else SubtreeDepth.ZNODE_ONLY
     chain = covered.chain
     lives = SessionLives()
-    tree = _read_backup_or_advise(repository, cluster_id, chain.manifest, path, depth, lives.watch)
-    lives.add_older_sessions(tree.snapshot_sessions)
-    lives_at_backup = deepcopy(lives)
+    tree = _read_backup_or_advise(repository, cluster_id, chain.manifest, path, depth, lives.watch_backup)
+    lives.note_end_of_backup(tree.snapshot_sessions)
     descendants = _DescendantWatch(path, since)
-    blocks = lives.watch(chain.stream.read_blocks(chain.spans))
-    replayed = _replay_events(tree, blocks if include_descendants else descendants.watch(blocks), lives)
-    events, ephemeral_creations, hidden_until = _collect_needed_events(replayed, since, covered.gaps, lives)
+    needed = _NeededEvents(since, covered.gaps)
+    needed.add(_infer_events(tree))
+    for block in chain.stream.read_blocks(chain.spans):
+        lives.note_beginnings(block)
+        lives.note_ends(block, needed.add(_replay_events(tree, block, lives.commands)))
+        if not include_descendants:
+            descendants.note(block)
+    events, ephemeral_creations, hidden_until = needed.list_events(), needed.ephemeral_creations, needed.hidden_until
     last_seen_zxids: dict[str, int] = {}  # of the znodes that were deleted in a gap
     previous_zxid = chain.manifest.last
     for backup in covered.backups_of_gaps:
@@ -114,7 +117,6 @@ def _read_history(
     )
     restorable = list(_select_restorable_events(events, since, ephemeral_creations))
     if descendants.has_changes and (deletions := [event for event in restorable if event.action == "deleted"]):
-        lives = lives_at_backup
         rows = _list_rows(history, _add_descendants(chain, restorable, deletions, lives), lives, hidden_until, path)
     else:
         rows = _list_rows(history, restorable, lives, hidden_until)
@@ -139,55 +141,63 @@ class _DescendantWatch:
         self.has_changes = False  # also before `since`
         self.last_zxid = 0
 
-    def watch(self, blocks: Iterable[LogBlock]) -> Iterator[LogBlock]:
-        for block in blocks:
-            if zxid := block.find_last_zxid_containing(self._prefix):
-                self.has_changes = True
-                if self._since.is_reached_at(zxid, block.timestamp_at(zxid - block.after_zxid - 1)):
-                    self.last_zxid = zxid
-            yield block
+    def note(self, block: LogBlock) -> None:
+        if zxid := block.find_last_zxid_containing(self._prefix):
+            self.has_changes = True
+            if self._since.is_reached_at(zxid, block.timestamp_at(zxid - block.after_zxid - 1)):
+                self.last_zxid = zxid
 
 
-def _replay_events(tree: Subtree, blocks: Iterable[LogBlock], lives: SessionLives) -> Iterator[tuple[ZnodeEvent, bool]]:
-    """Yield the events that the backup's tree shows, and then the stream's, each with whether it creates an ephemeral znode."""
+def _infer_events(tree: Subtree) -> Iterator[tuple[ZnodeEvent, bool]]:
+    """Yield the events that a backup's tree shows, each with whether it creates an ephemeral znode."""
     for event in sorted(event for name, znode in tree.znodes.items() for event in infer_events_from_stat(name, znode)):
         yield event, event.action == "created" and tree.znodes[event.path].kind == "ephemeral"
-    for block in blocks:
-        for record in block.find_records_containing(tree.relevant_byte_patterns):
-            if changes := tree.apply_transaction(record, "the stream"):
-                header = decode_header(record)
-                yield from make_events(header, changes, lives.commands.get(header.session))
 
 
-def _collect_needed_events(
-    replayed: Iterable[tuple[ZnodeEvent, bool]], since: RestorePoint, gaps: Sequence[StreamGap], lives: SessionLives
-) -> tuple[list[ZnodeEvent], set[tuple[str, int]], float]:
-    """Return the needed events, the path and zxid of each ephemeral creation among them, and the time of the last hidden change.
+def _replay_events(tree: Subtree, block: LogBlock, commands: Mapping[int, str]) -> Iterator[tuple[ZnodeEvent, bool]]:
+    """Apply a block of the stream to the tree, and yield its events, each with whether it creates an ephemeral znode."""
+    for record in block.find_records_containing(tree.relevant_byte_patterns):
+        if changes := tree.apply_transaction(record, "the stream"):
+            header = decode_header(record)
+            yield from make_events(header, changes, commands.get(header.session))
+
+
+class _NeededEvents:
+    """Keeps the events that the history needs.
 
     The time before `since` and before the first gap only has to tell which znodes exist, and which of them are ephemeral. So one
     event stands for each znode of that time, and nothing is kept of a znode that has come and gone.
     """
-    first_gap_start = min((gap.after_zxid for gap in gaps), default=inf)
-    existing: dict[str, ZnodeEvent] = {}
-    events: list[ZnodeEvent] = []
-    ephemeral_creations: set[tuple[str, int]] = set()
-    hidden_until = -inf
-    for event, creates_ephemeral in replayed:
-        if creates_ephemeral:
-            ephemeral_creations.add((event.path, event.zxid))
-        is_listed = since.is_reached_at(event.zxid, event.timestamp)
-        if not is_listed and event.action != "created":
-            hidden_until = max(hidden_until, event.timestamp)
-        # All later events are needed too, even if a leader's clock dates them before `since`.
-        if is_listed or event.zxid > first_gap_start or events:
-            events.append(event)
-            lives.writers.add(event.session)
-        elif event.action == "deleted":
-            if forgotten := existing.pop(event.path, None):
-                ephemeral_creations.discard((forgotten.path, forgotten.zxid))
-        elif event.action == "created" or event.path not in existing:
-            existing[event.path] = event
-    return [*existing.values(), *events], ephemeral_creations, hidden_until
+
+    def __init__(self, since: RestorePoint, gaps: Sequence[StreamGap]) -> None:
+        self._since = since
+        self._first_gap_start = min((gap.after_zxid for gap in gaps), default=inf)
+        self._existing: dict[str, ZnodeEvent] = {}
+        self._later: list[ZnodeEvent] = []
+        self.ephemeral_creations: set[tuple[str, int]] = set()  # the path and the zxid of each
+        self.hidden_until = -inf  # the time of the last change that `since` hides
+
+    def add(self, replayed: Iterable[tuple[ZnodeEvent, bool]]) -> list[ZnodeEvent]:
+        """Note further events, and return those that may be listed."""
+        earlier_count = len(self._later)
+        for event, creates_ephemeral in replayed:
+            if creates_ephemeral:
+                self.ephemeral_creations.add((event.path, event.zxid))
+            is_listed = self._since.is_reached_at(event.zxid, event.timestamp)
+            if not is_listed and event.action != "created":
+                self.hidden_until = max(self.hidden_until, event.timestamp)
+            # All later events are needed too, even if a leader's clock dates them before `since`.
+            if is_listed or event.zxid > self._first_gap_start or self._later:
+                self._later.append(event)
+            elif event.action == "deleted":
+                if forgotten := self._existing.pop(event.path, None):
+                    self.ephemeral_creations.discard((forgotten.path, forgotten.zxid))
+            elif event.action == "created" or event.path not in self._existing:
+                self._existing[event.path] = event
+        return self._later[earlier_count:]
+
+    def list_events(self) -> list[ZnodeEvent]:
+        return [*self._existing.values(), *self._later]
 
 
 def _list_ephemeral_creations(znodes: Mapping[str, Znode]) -> set[tuple[str, int]]:
@@ -336,7 +346,6 @@ def _add_descendants(
 
     ZooKeeper has no recursive delete: clients delete the descendants one after the other, and then the znode itself.
     """
-    lives.writers.update(event.session for event in events)
     return heapq.merge(_read_descendants_events(chain, deletions, lives), events, key=lambda event: event.zxid)
 
 
@@ -348,12 +357,7 @@ def _read_descendants_events(chain: RestoreChain, deletions: Sequence[ZnodeEvent
     def leads_to_deletion(zxid: int, timestamp: float) -> bool:
         return zxid <= zxids[-1] and deletions[bisect_left(zxids, zxid)].timestamp - timestamp <= SEARCH_SECONDS
 
-    for block in lives.watch(chain.stream.read_blocks(chain.spans)):
-        if block.after_zxid >= zxids[-1] and block.timestamp_at(0) > deletions[-1].timestamp + shell_loops.MAX_EXPIRY_SECONDS:
-            lives.read_until = block.timestamp_at(0)
-            return
-        if not leads_to_deletion(block.after_zxid + 1, lives.read_until):
-            continue
+    def decode_events(block: LogBlock) -> Iterator[ZnodeEvent]:
         for record in block.find_records_containing([prefix.encode()]):
             header = decode_header(record)
             if not leads_to_deletion(header.zxid, header.time_ms / 1000):
@@ -363,7 +367,14 @@ def _read_descendants_events(chain: RestoreChain, deletions: Sequence[ZnodeEvent
                 if creates_ephemeral:
                     ephemeral_paths.add(event.path)
                 elif event.path not in ephemeral_paths:
-                    lives.writers.add(event.session)
                     yield event
                 elif event.action == "deleted":
                     ephemeral_paths.remove(event.path)
+
+    for block in chain.stream.read_blocks(chain.spans):
+        lives.note_beginnings(block)
+        events = list(decode_events(block)) if leads_to_deletion(block.after_zxid + 1, lives.read_until) else []
+        lives.note_ends(block, events)
+        yield from events
+        if block.last_zxid >= zxids[-1] and lives.read_until > deletions[-1].timestamp + shell_loops.MAX_EXPIRY_SECONDS:
+            return
