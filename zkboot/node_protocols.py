@@ -123,6 +123,12 @@ class DiskApi(Protocol):
     def repair_torn_logs(self) -> bool:
         """Repair logs that a full disk has torn, and return whether a log was repaired. The server must be stopped."""
 
+    def rewrite_files(self, identity: ClusterIdentity, server_id: int, served_zxid: int) -> None:
+        """Write the missing small files of a running server's data folder again. A generation file keeps its identity and id.
+
+        From now on, the disk counts as damaged as long as its snapshots and logs end before `served_zxid`.
+        """
+
     def quarantine_data(self) -> QuarantineEntry | None:
         """Move the data, the generation file and the configuration into the quarantine.
 

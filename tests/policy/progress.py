@@ -4,7 +4,7 @@ from tests.policy.facts import Facts, tolerance, voters_of
 from tests.policy.invariants import conflicting, invariant
 from tests.policy.quorum_invariants import change_of
 from zkboot.model import Action, Decision, DiskState, GenerationState, Role, Unknown
-from zkboot.policy.terms import CONDITION_AWAITING_SECOND_JOINER, CONDITION_NO_QUORUM
+from zkboot.policy.terms import CONDITION_AWAITING_SECOND_JOINER, CONDITION_NO_QUORUM, CONDITION_WAITING
 
 
 def undisturbed(f: Facts) -> bool:
@@ -146,12 +146,14 @@ def a_serving_member_is_healthy_or_at_work(f: Facts, d: Decision) -> bool:
 def who_serves_from_memory_joins_again(f: Facts, d: Decision) -> bool:
     """A serving member with a damaged disk leaves as soon as all other voters serve and are a majority of the target.
 
-    It is never called healthy.
+    The leader waits for the followers first. The member is never called healthy.
     """
     if not f.serves_from_memory or not undisturbed(f) or f.record is None or f.group is None or f.quorum is None:
         return True
     if f.is_canary and d.action is Action.WAIT:
         return True  # it does so when it is in service
+    if f.member and f.member.id == f.quorum.leader and CONDITION_WAITING not in f.seen.condition_ages:
+        return d.action not in (Action.HEALTHY, Action.LEAVE) or f.seen.terminating is True or f.is_canary
     others = f.quorum.configuration.voters
     others = tuple(v for v in others if v != f.member)
     stand = (

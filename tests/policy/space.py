@@ -569,7 +569,7 @@ PARTS: tuple[Part, ...] = (
     Part("no quorum: the observers' group", alone_observers, ("absent", *JUDGED)),
     Part("quorum: the observers' group", among_observers, ("created, seed me", "reseeding, seed me, started")),
 )
-BESIDE_THE_SPACE = frozenset({29})  # rows for facts that test_explain.py adds to a sample of the space
+BESIDE_THE_SPACE = frozenset({29, 31})  # rows for facts that test_explain.py and test_deleted_files_rule.py add to the space
 PIECES: tuple[tuple[Part, str], ...] = tuple((part, record) for part in PARTS for record in part.records)
 
 

@@ -110,7 +110,7 @@ def test_a_member_whose_disk_is_damaged_beneath_its_server_joins_again(zk: Group
 def test_a_member_whose_files_are_deleted_beneath_its_server_joins_again(zk: Group, files: str) -> None:
     """The server goes on with its open files. After its next start, it would lack writes that it has acknowledged."""
     follower = zk.followers()[0]
-    leaves = r"\(all .* were deleted while the server ran\), and joins again: server \d leaves the configuration"
+    leaves = r"\(its transaction log was deleted while the server ran\), and joins again: server \d leaves the configuration"
     with assert_no_write_lost(zk):
         with expect_log_line(zk.region, leaves, follower):
             for file in (follower.root / "vol/data/version-2").glob(files):

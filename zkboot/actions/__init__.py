@@ -13,6 +13,7 @@ from zkboot.actions.local_server import (
     quarantine_damaged_data,
     repair_torn_logs,
     restart_server,
+    rewrite_files,
     start_server_with_own_data,
     stop_server,
 )
@@ -72,5 +73,6 @@ ACTION_HANDLERS: dict[Action, Callable[[ActionContext], str | None]] = {
     Action.STOP_STUCK: stop_server,
     Action.ROLLING_RESTART: stop_for_rolling_restart,
     Action.REPAIR_LOG: repair_torn_logs,
+    Action.REWRITE_FILES: rewrite_files,
     Action.QUARANTINE: quarantine_damaged_data,
 }

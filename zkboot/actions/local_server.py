@@ -1,9 +1,10 @@
-"""These actions start and stop this node's server, and move its data into the quarantine."""
+"""These actions start and stop this node's server, repair its files, and move its data into the quarantine."""
 
 from zkboot.actions.context import ActionContext
 from zkboot.actions.state_writes import require_record_unchanged
 from zkboot.errors import StaleState, UnknownFact
-from zkboot.model import ClusterRecord, Configuration, TlsStage
+from zkboot.model import ClusterRecord, Configuration, Mode, TlsStage
+from zkboot.policy.deleted_files import identity_of_running_server
 from zkboot.policy.start_configuration import choose_replacement_configuration, first_configuration_version
 from zkboot.steps import step
 from zkboot.zookeeper.config.zoo_cfg import compute_super_digest
@@ -26,6 +27,21 @@ def stop_server_and_quarantine_data(context: ActionContext) -> None:
 def repair_torn_logs(context: ActionContext) -> None:
     with step("mend"):
         context.world.disk.repair_torn_logs()
+
+
+def rewrite_files(context: ActionContext) -> None:
+    """Write the small files of the running server again. If its log is deleted, note how far the server has served."""
+    view, address = context.view, context.this_instance.address
+    identity = identity_of_running_server(view)
+    assert identity is not None and view.own_server_id is not None
+    served_zxid = 0
+    if context.observation.server.has_deleted_log:
+        stats = context.world.server.query_stats(frozenset({address}))[address]
+        if stats is None or stats.mode is Mode.NONE:
+            raise StaleState("the server, whose transaction log was deleted, has just stopped serving; checking again")
+        served_zxid = stats.zxid
+    with step("rewrite files"):
+        context.world.disk.rewrite_files(identity, view.own_server_id, served_zxid)
 
 
 def quarantine_damaged_data(context: ActionContext) -> str:

@@ -64,7 +64,7 @@ def build_world(settings: Settings) -> "World":
         store=store,
         group=AutoScalingGroupClient(settings, metadata),
         metadata=metadata,
-        server=NodeServer(settings, tls, fetch_password, fetch_former_password),
+        server=NodeServer(settings, tls, fetch_password, fetch_former_password, lambda: metadata.get_instance_identity().address),
         disk=NodeDisk(settings),
         acls=NodeAcls(settings, tls, fetch_password, fetch_former_password),
         clock=SystemClock(),

@@ -30,7 +30,7 @@ from zkboot.stream.local_purge import purge_if_disk_is_filling
 from zkboot.tls.auth_problems import read_secret_failure
 from zkboot.tls.status import is_renewal_overdue
 from zkboot.zookeeper.config import dynamic_config, tls_files
-from zkboot.zookeeper.data import lost_acls, node_state_file, startup_digest_check
+from zkboot.zookeeper.data import deleted_files, lost_acls, node_state_file, startup_digest_check
 from zkboot.zookeeper.data.snapshot_verifier import SnapshotVerifier
 from zkboot.zookeeper.protocol import four_letter_words, health_probe, port_probe, tcp_timeouts
 
@@ -77,7 +77,9 @@ def run_quick_check(settings: Settings) -> str:
         facts = _gather_facts(settings)
         with suppress(ZkbootError):  # the next full check reports the error
             tcp_timeouts.apply_to_quorum_connections(settings)
-        if why_full_check_needed(facts) or facts.server_stats is None or not _probe_health_and_save(settings, facts):
+        if why_full_check_needed(facts) or facts.server_stats is None:
+            return ""
+        if deleted_files.list_missing_rewritable_files(settings.node.data_dir) or not _probe_health_and_save(settings, facts):
             return ""
         if _have_closed_ports_changed(settings, facts):
             return ""
@@ -223,11 +225,16 @@ def run_health_probes(facts: QuickCheckFacts, probe: Callable[[str], ProbeResult
 
 
 def _probe_health_and_save(settings: Settings, facts: QuickCheckFacts) -> bool:
-    """Run the health probes, save their result if the node lock is free, and return whether no server has a symptom."""
+    """Run the health probes, save their result if the node lock is free, and return whether they have found nothing.
+
+    A probe writes. So if it changes no transaction log in the log folder, the server's log may have been deleted.
+    """
+    log_times = deleted_files.read_log_change_times(settings.node.log_dir)
     if updates := run_health_probes(facts, lambda address: health_probe.probe_member(settings, address)):
         with suppress(NodeLockBusy, OSError), hold_node_lock(settings.node.state_dir, 0.0, print, SystemClock()):
             node_state_file.write_node_state(settings.node, node_state_file.read_node_state(settings.node) | updates)
-    return updates.get("healthy", True)
+        return updates.get("healthy", True) and deleted_files.read_log_change_times(settings.node.log_dir) != log_times
+    return True
 
 
 def _have_closed_ports_changed(settings: Settings, facts: QuickCheckFacts) -> bool:

@@ -61,6 +61,7 @@ class Observation(NamedTuple):
     seconds_since_report: float = float("inf")  # since this node last wrote a report that was due
     desired_tls_stage: TlsStage = TlsStage.PLAIN  # by this node's settings
     move_notice: str = ""  # says that the cluster's data continues elsewhere; read together with the backup
+    is_forked: bool = False  # the members have served other transactions than the stream has; read together with the backup
     listed_in_dns: bool | Unknown = False  # a DNS record leads to this node; read only while it is terminating
     ssm_marker: str = ""  # the entry of `witnesses` that is in SSM
     asked_to_leave: bool = False  # this instance counts as terminating because of `zkboot leave`
@@ -105,6 +106,7 @@ class Action(StrEnum):
     REPLACE = "replace"  # ask Auto Scaling to replace this instance
     ROLLING_RESTART = "rolling restart"  # stop a healthy server, as the next of a rolling restart
     REPAIR_LOG = "mend"  # repair a torn transaction log
+    REWRITE_FILES = "rewrite files"  # write the small files of a running server's data folder again
     QUARANTINE = "archive"  # move the data of a damaged disk into quarantine
 
 

@@ -13,6 +13,7 @@ from zkboot.policy.leader_reconfiguration import (
 from zkboot.policy.pending_reconfiguration import set_aside_obsolete_proposal
 from zkboot.policy.row_helpers import (
     WITHDRAW_SHUTDOWN_REPORT_REASON,
+    condition_has_lasted,
     describe_epoch_conflict,
     describe_replaced_generation,
     find_own_unadopted_server,
@@ -22,7 +23,7 @@ from zkboot.policy.row_helpers import (
     wait_for_adoption,
 )
 from zkboot.policy.terminating import leave_ensemble, plan_own_removal
-from zkboot.policy.terms import majority_of
+from zkboot.policy.terms import CONDITION_WAITING, majority_of
 
 
 def rewrite_missing_record(view: ClusterView) -> Decision:
@@ -141,7 +142,8 @@ def give_up_vote_if_observer(view: ClusterView) -> Decision | None:
 def rejoin_for_damaged_disk(view: ClusterView) -> Decision:
     """Let a serving member with a damaged disk leave and join again, as soon as the other members are a quorum without it.
 
-    Its server runs from memory, but could not start again.
+    Its server runs from memory, but could not start again. The leader lets the followers go first: their disks may be damaged
+    too, and without a folder for their epoch files they could not elect its successor.
     """
     assert view.own_server_entry is not None
     damage = view.observation.disk.why
@@ -156,6 +158,8 @@ def rejoin_for_damaged_disk(view: ClusterView) -> Decision:
     if change is None:
         precondition = "the group has grown to three" if view.target_voter_count < 3 else "the ensemble has a quorum without it"
         return make_decision(Action.WAIT, f"waiting: {text}; it joins again as soon as {precondition}")
+    if view.is_leader and not condition_has_lasted(view, CONDITION_WAITING, 2 * view.observation.limits.start):
+        return make_decision(Action.WAIT, f"waiting: {text}; it joins again after the followers have checked their own disks")
     return leave_ensemble(view, f"{text}, and joins again", view.own_server_entry, change)
 
 

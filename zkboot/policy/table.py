@@ -22,6 +22,7 @@ from zkboot.policy import (
     conflicts,
     damaged_disk,
     dead_hosts,
+    deleted_files,
     joining,
     lost_acls,
     majority_lost,
@@ -93,6 +94,7 @@ def name_rows(**rows: Row) -> tuple[Row, ...]:
 
 
 SERVER_IS_STOPPED = ("this node's server is stopped", lambda view: not view.observation.server.running)
+SERVER_SERVES = ("this node's server serves", lambda view: view.is_serving)
 DISK_IS_DAMAGED = ("this node's disk is damaged", lambda view: view.observation.disk.state is DiskState.DAMAGED)
 QUORUM_SERVES = ("a quorum of the current generation serves", lambda view: view.quorum is not None)
 NODE_IS_MEMBER = ("this node is in the ensemble's configuration", lambda view: view.own_server_entry is not None)
@@ -167,6 +169,26 @@ ROWS = name_rows(
         "report that data.",
         "The data of two clusters must never mix. An operator command needs every member to be stopped.",
         conflicts.halt_or_stop_for_intent,
+    ),
+    files_deleted=Row(
+        31,
+        when(
+            QUORUM_SERVES,
+            NODE_IS_MEMBER,
+            SERVER_SERVES,
+            (
+                "its data folder lacks `myid`, `zkboot.json` or `version-2`, or its transaction log is newly found deleted",
+                lambda view: deleted_files.must_rewrite_files(view),
+            ),
+            (
+                "this node's disk or its report says of which generation the server is",
+                lambda view: deleted_files.identity_of_running_server(view) is not None,
+            ),
+        ),
+        "Write the missing files again while the server serves. If its transaction log is deleted, mark the disk as damaged.",
+        "The stream, the backups, an election and the next start need these files. Without its log, the server would start "
+        "without writes that it has acknowledged.",
+        deleted_files.rewrite_files,
     ),
     stuck=Row(
         25,
@@ -302,7 +324,7 @@ ROWS = name_rows(
     ),
     member_serving=Row(
         6,
-        when(QUORUM_SERVES, NODE_IS_MEMBER, ("this node's server serves", lambda view: view.is_serving)),
+        when(QUORUM_SERVES, NODE_IS_MEMBER, SERVER_SERVES),
         "The node is healthy. A new instance completes its launch hook once the other voters have reached its ports, and a "
         "canary must first keep up with the leader, and have enough heap. The leader also makes one reconfiguration per cycle, "
         "if one is due.",

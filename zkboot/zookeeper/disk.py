@@ -94,7 +94,11 @@ class NodeDisk:
         )
         if generation is None:
             return disk._replace(myid=dynamic_config.read_myid(self._data_dir))
-        return disk._replace(**generation._asdict())
+        fields = generation._asdict()
+        served_zxid = fields.pop("served_zxid")
+        if served_zxid > max(disk_contents.zxid, 0) and not disk_contents.damage:
+            disk = disk._replace(state=DiskState.DAMAGED, why="its transaction log was deleted while the server ran")
+        return disk._replace(**fields)
 
     def _read_data_state(self, disk_contents: folder_contents.FolderContents) -> DiskData:
         committed = dynamic_config.read_committed(self._conf_dir)
@@ -131,6 +135,20 @@ class NodeDisk:
                 )
                 > 0
             )
+
+    def rewrite_files(self, identity: ClusterIdentity, server_id: int, served_zxid: int) -> None:
+        with files.os_errors_as_unknown_fact():
+            self._require_data_folders()
+            generation = GenerationFile.read(self._data_dir) or GenerationFile(identity, server_id, seeded=False)
+            files.make_folder(f"{self._data_dir}/version-2")
+            generation._replace(served_zxid=max(served_zxid, generation.served_zxid)).write(self._data_dir)
+            self._rewrite_missing_myid()
+
+    def _rewrite_missing_myid(self) -> None:
+        """Write myid again from the generation file. No server starts without myid."""
+        generation = GenerationFile.read(self._data_dir)
+        if generation is not None and dynamic_config.read_myid(self._data_dir) is None:
+            self._write_myid(generation.server_id)
 
     def quarantine_data(self) -> QuarantineEntry | None:
         with files.os_errors_as_unknown_fact():
@@ -268,8 +286,11 @@ class NodeDisk:
         """Write myid, then the committed configuration. The caller writes the generation file after them."""
         for folder in (self._data_dir, self._log_dir, self._conf_dir):
             files.make_folder(folder)
-        files.write_atomically(f"{self._data_dir}/myid", f"{server_id}\n")
+        self._write_myid(server_id)
         dynamic_config.write_committed(self._conf_dir, members)
+
+    def _write_myid(self, server_id: int) -> None:
+        files.write_atomically(f"{self._data_dir}/myid", f"{server_id}\n")
 
     def _reset_to_empty(self) -> None:
         """Make the disk empty and of no generation. Removes files that are not data, the generation file first."""
@@ -303,6 +324,7 @@ class NodeDisk:
             self._require_data_folders()
             self._quarantine.finish_pending_moves()
             self._roll_back_unfinished_build()
+            self._rewrite_missing_myid()
             startup_digest_check.remove_trace_and_verdict(self._data_dir)
             if set_pending_aside:
                 pending_config.set_files_aside(self._conf_dir)
@@ -344,7 +366,7 @@ class NodeDisk:
         if not build.is_build_finished(GenerationFile.read(self._data_dir)):
             self._write_epoch_files(accepted=build.accepted_epoch, current=build.current_epoch)
             if build.server_id is not None:
-                files.write_atomically(f"{self._data_dir}/myid", f"{build.server_id}\n")
+                self._write_myid(build.server_id)
             if build.committed is not None:
                 dynamic_config.write_committed(self._conf_dir, build.committed)
             if build.pending is not None:

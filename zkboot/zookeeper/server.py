@@ -10,14 +10,19 @@ from zkboot.model import CanaryComparison, ClusterIdentity, Configuration, Mode,
 from zkboot.node_protocols import NO_TLS, ConfigurationAndIdentity, ServerStats, TlsApi
 from zkboot.settings.keys import Settings
 from zkboot.zookeeper.config import dynamic_config
-from zkboot.zookeeper.process import server_service
+from zkboot.zookeeper.data import deleted_files
+from zkboot.zookeeper.process import procfs, server_service
 from zkboot.zookeeper.protocol import client_session, ensemble_requests, four_letter_words, health_probe, tcp_timeouts
 
 T = TypeVar("T")
 
 
+def _address_is_unknown() -> str:
+    raise UnknownFact("no file says at which address this node's server listens")
+
+
 class NodeServer:
-    """The implementation of `ServerApi` on real servers."""
+    """The implementation of `ServerApi` on real servers. `own_address` returns this instance's address, or raises UnknownFact."""
 
     def __init__(
         self,
@@ -25,11 +30,13 @@ class NodeServer:
         tls: TlsApi = NO_TLS,
         password: ensemble_requests.PasswordFetcher = lambda: None,
         former_password: ensemble_requests.PasswordFetcher = lambda: None,
+        own_address: Callable[[], str] = _address_is_unknown,
     ) -> None:
         self._settings = settings
         self._tls = tls
         self._fetch_password = password
         self._fetch_former_password = former_password
+        self._fetch_own_address = own_address
         self._service = server_service.from_settings(settings)
         self._client_port = settings.zookeeper.client_port
         self._client_timeout = settings.timing.client_timeout
@@ -43,8 +50,16 @@ class NodeServer:
             mode = self._query_local_server_mode(
                 self._settings.timing.ask_timeout + (four_letter_words.EXTRA_WAIT_SECONDS if wait_longer else 0)
             )
+            node = self._settings.node
+            open_paths = procfs.list_files_open_for_writing(pid) if (pid := self._service.pid()) else []
             return ServerProcess(
-                running=True, age=age, mode=mode or Mode.NONE, io_bytes=self._service.total_io_bytes(), unresponsive=mode is None
+                running=True,
+                age=age,
+                mode=mode or Mode.NONE,
+                io_bytes=self._service.total_io_bytes(),
+                unresponsive=mode is None,
+                missing_files=deleted_files.list_missing_rewritable_files(node.data_dir),
+                has_deleted_log=deleted_files.includes_deleted_log(open_paths, node.log_dir),
             )
 
     def probe_health(self, address: str) -> ProbeResult | None:
@@ -159,20 +174,24 @@ class NodeServer:
 
     def _query_local_server_mode(self, timeout: float) -> Mode | None:
         """Return the mode of this node's server; None if the server does not answer within `timeout` seconds."""
+        endpoint = self._find_local_server_address(), self._client_port
+        answer = four_letter_words.send_word(b"srvr", [endpoint], timeout)[endpoint]
+        return None if answer is None else four_letter_words.parse_srvr(answer).mode
+
+    def _find_local_server_address(self) -> str:
+        """Return the address of this node's running server. The server goes on serving if the files that name it are deleted."""
         node = self._settings.node
         server_id = dynamic_config.read_myid(node.data_dir)
         local_server = dynamic_config.find_local_server_entry(node.conf_dir, server_id) if server_id is not None else None
         if local_server is None:
-            return Mode.NONE
-        endpoint = local_server.address, local_server.client_port
+            return self._fetch_own_address()
         if local_server.client_port != self._client_port:
             raise SettingsError(
                 f"zookeeper.client_port: the ensemble's configuration has port {local_server.client_port} for this node's server,"
                 f" but the setting is {self._client_port}:",
                 f"set it to {local_server.client_port}",
             )
-        answer = four_letter_words.send_word(b"srvr", [endpoint], timeout)[endpoint]
-        return None if answer is None else four_letter_words.parse_srvr(answer).mode
+        return local_server.address
 
 
 def digest_mismatch_count(mntr_values: Mapping[str, str]) -> int:

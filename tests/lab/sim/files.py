@@ -203,6 +203,9 @@ class NodeDisk:
             files.damaged = files.torn = False
         return mended
 
+    def rewrite_files(self, identity: ClusterIdentity, server_id: int, served_zxid: int) -> None:
+        raise AssertionError("the simulation deletes no files of a running server")
+
     def quarantine_data(self) -> QuarantineEntry | None:
         """Archive the data in one instant.
 

@@ -35,6 +35,16 @@ def a_log_is_torn(scene: Scene) -> None:
     late.power_on()
 
 
+def small_files_are_deleted(scene: Scene) -> None:
+    follower = scene.zk.followers()[0]
+    scene.until(lambda: read_reports(scene.zk)[follower.instance_id]["holds"] == "data", "it has reported what it holds")
+    small_files = [follower.root / "vol/data" / name for name in ("myid", "zkboot.json")]
+    scene.arm(follower)
+    for file in small_files:
+        file.unlink()
+    scene.until(lambda: all(file.exists() for file in small_files), "the files are written again")
+
+
 def a_joiners_disk_is_damaged_while_nobody_serves(scene: Scene) -> None:
     """Damage the disk of a member that has joined and had no time to report its data. No server serves at that time."""
     damaged, whole = scene.zk.followers()

@@ -50,6 +50,7 @@ OF_THE_ENSEMBLE: dict[str, Story] = {
     "shut down": Story(departures.one_is_terminated_directly, ("send rest", "report last")),
     "rejoin": Story(damage.a_disk_is_damaged, ("prove the leader", "archive", "report joining", *STARTING, "set up")),
     "mend": Story(damage.a_log_is_torn, ("mend",)),
+    "rewrite files": Story(damage.small_files_are_deleted, ("rewrite files",)),
     "empty": Story(damage.a_joiners_disk_is_damaged_while_nobody_serves, ("report unknown", "archive damaged")),
     "promise": Story(damage.an_empty_promise_is_taken_back, ("register", "report joining", "raise", "report data")),
     "hang": Story(damage.a_server_hangs, ("stop", "configure", "start")),

@@ -287,6 +287,25 @@ def test_data_that_zkboot_never_named_has_no_identity(folders: Folders) -> None:
     assert folders.disk.inspect() == FULL._replace(identity=None, server_id=None)
 
 
+def test_a_start_writes_a_missing_myid_again(folders: Folders) -> None:
+    fill(folders)
+    (folders.data / "myid").unlink()
+    folders.disk.write_server_config(DIGEST, set_pending_aside=False)
+    assert (folders.data / "myid").read_text() == "1\n"
+
+
+def test_a_disk_is_damaged_until_it_has_what_its_server_served_from_a_deleted_log(folders: Folders) -> None:
+    fill(folders)
+    assert FULL.data is not None
+    folders.disk.rewrite_files(OLD, 1, FULL.data.zxid + 1)
+    (folders.data / "myid").unlink()
+    folders.disk.rewrite_files(OLD, 1, 0)
+    disk = folders.disk.inspect()
+    assert (disk.state, disk.why) == (DiskState.DAMAGED, "its transaction log was deleted while the server ran")
+    write_snapshot(folders.data / "version-2", FULL.data.zxid + 1)
+    assert folders.disk.inspect().state is DiskState.DATA
+
+
 def test_a_pending_configuration_ends_when_it_or_a_later_one_is_committed(folders: Folders) -> None:
     fill(folders)
     Path(pending_config.next_file_path(str(folders.conf))).unlink()  # a start does this

@@ -36,7 +36,7 @@ def read_versioned_json(path: str) -> dict[str, Any] | None:
 class GenerationFile(NamedTuple):
     """The file `zkboot.json`: the cluster and generation of the data beside it, and the id of the server that serves the data.
 
-    An older zkboot ignores fields that it does not know. Fields that an older zkboot did not write are read as false.
+    An older zkboot ignores fields that it does not know. Fields that an older zkboot did not write get their defaults.
     """
 
     identity: ClusterIdentity
@@ -44,6 +44,7 @@ class GenerationFile(NamedTuple):
     seeded: bool  # this node has built the disk as the generation's seed
     fenced: bool = False  # the seed has passed the commit point
     over: bool = False  # a later generation has replaced this generation
+    served_zxid: int = 0  # the server had served this transaction when its log was found deleted
 
     @staticmethod
     def read(data_dir: str) -> "GenerationFile | None":
@@ -54,7 +55,7 @@ class GenerationFile(NamedTuple):
             identity = ClusterIdentity(fields["cluster_id"], fields["generation"])
             fenced = fields.get("fenced", False)
             over = fields.get("over", False)
-            return GenerationFile(identity, fields["server_id"], fields["seeded"], fenced, over)
+            return GenerationFile(identity, fields["server_id"], fields["seeded"], fenced, over, fields.get("served_zxid", 0))
 
     def write(self, data_dir: str) -> None:
         fields = {

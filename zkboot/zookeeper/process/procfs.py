@@ -1,6 +1,7 @@
 """Reads and sets facts about a process in /proc (proc(5))."""
 
 import os
+import stat
 from contextlib import suppress
 
 
@@ -12,6 +13,22 @@ def read_total_io_bytes(pid: int) -> int:
     with suppress(OSError), open(f"/proc/{pid}/io", encoding="ascii") as file:
         return sum(int(line.split()[1]) for line in file if line.startswith(("rchar", "wchar")))
     return 0
+
+
+def list_files_open_for_writing(pid: int) -> list[str]:
+    """Return the paths that a process has open for writing, as far as they can be read. A deleted file's ends in ` (deleted)`.
+
+    For a process of another user, the caller needs CAP_SYS_PTRACE.
+    """
+    paths = []
+    with suppress(OSError):
+        for descriptor in os.listdir(f"/proc/{pid}/fd"):
+            link = f"/proc/{pid}/fd/{descriptor}"
+            with suppress(FileNotFoundError):  # the process has just closed the file
+                path = os.readlink(link)
+                if path.startswith("/") and os.lstat(link).st_mode & stat.S_IWUSR and os.readlink(link) == path:
+                    paths.append(path)
+    return paths
 
 
 def read_start_ticks(pid: int) -> int | None:

@@ -1,0 +1,33 @@
+"""Finds what was deleted from the folders of a running server, for example by a job that cleans up old files.
+
+The server does not notice the loss: it serves from its memory, and writes into the log that it has open. The quick check of each
+minute calls this module, so it imports nothing slow.
+"""
+
+import os
+import re
+from collections.abc import Iterable
+
+from zkboot import files
+
+# zkboot can write these again while the server runs. At each election, the server writes its epoch files into `version-2`.
+REWRITABLE_FILES = ("myid", "zkboot.json", "version-2")
+OPEN_LOG_PATTERN = re.compile(r".*/version-2/(log\.[0-9a-f]+)( \(deleted\))?")  # the target of a link in /proc/PID/fd
+
+
+def list_missing_rewritable_files(data_dir: str) -> tuple[str, ...]:
+    """Return the `REWRITABLE_FILES` that the data folder lacks. Raises OSError."""
+    return tuple(name for name in REWRITABLE_FILES if not files.exists(f"{data_dir}/{name}"))
+
+
+def includes_deleted_log(open_paths: Iterable[str], log_dir: str) -> bool:
+    """Whether one of the files that a server writes is a transaction log that its log folder lacks. Raises OSError."""
+    return any(
+        not files.exists(f"{log_dir}/version-2/{log[1]}") for path in open_paths if (log := OPEN_LOG_PATTERN.fullmatch(path))
+    )
+
+
+def read_log_change_times(log_dir: str) -> set[int]:
+    """Return when each transaction log was last written, in nanoseconds since 1970. Raises OSError."""
+    folder = f"{log_dir}/version-2"
+    return {os.stat(f"{folder}/{name}").st_mtime_ns for name in files.list_folder(folder) if name.startswith("log.")}
