@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping
 from typing import NamedTuple, Protocol
 
 from zkboot.errors import UnknownFact
-from zkboot.model import BackupSummary, ClusterIdentity, ClusterRecord, GenerationOrigin, Group, HeapComparison, LocalNode, Report
+from zkboot.model import BackupSummary, ClusterIdentity, GenerationOrigin, Group, HeapComparison, LocalNode, Report
 from zkboot.node_protocols import (
     NO_ACL_SEARCH,
     NO_DIAGNOSTICS,
@@ -144,13 +144,6 @@ class BackupsApi(Protocol):
 
     def write_lineage(self, identity: ClusterIdentity, origin: GenerationOrigin, source: str) -> None:
         """Record in the bucket which data the generation begins from. `source` is the cluster record's field."""
-
-    def write_move_marker(self, record: ClusterRecord, now: float, log: Callable[[str], None]) -> None:
-        """If the record's generation has another cluster's data, write a marker for whichever cluster does not continue the data.
-
-        `now` is S3's time. Raises UnknownFact, and writes no marker, if it is unknown whether the other cluster runs. The call
-        can be repeated.
-        """
 
     def upload_log_tail(self, identity: ClusterIdentity, server_id: int, zxid: int) -> None:
         """Upload the part of the stopped server's log that the bucket lacks, up to `zxid`. Some entries may not be committed."""

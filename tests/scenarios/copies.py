@@ -8,11 +8,12 @@ from tests.lab.group import Group
 from tests.lab.region import Region
 from tests.lab.restores import CONFIRM
 from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS
+from tests.lab.settings import ALLOW_LOSS
 from zkboot.backup.backup_location import stream_prefix_for
 
 COPY_BUCKET, COPY_REGION = "zkboot-lab-copies", "us-west-2"
 COPY_SETTINGS = {"copy_bucket": COPY_BUCKET, "copy_region": COPY_REGION}
-ADOPT_ID_FLAGS = ("--adopt-cluster-id", *CONFIRM)
+ADOPT_ID_FLAGS = ("--adopt-cluster-id", "--clients-stay-here", *CONFIRM)
 
 
 def create_ensemble_with_copies(region: Region) -> Group:
@@ -20,7 +21,7 @@ def create_ensemble_with_copies(region: Region) -> Group:
     region.client("s3", COPY_REGION).create_bucket(
         Bucket=COPY_BUCKET, CreateBucketConfiguration={"LocationConstraint": COPY_REGION}
     )
-    zk = region.group(3, settings={"backup": COPY_SETTINGS})
+    zk = region.group(3, settings=ALLOW_LOSS | {"backup": COPY_SETTINGS})
     region.client("iam").put_role_policy(
         RoleName=f"zkboot-{zk.plan.key}", PolicyName="copies", PolicyDocument=json.dumps(copy_policy(backup_key_prefix(zk)))
     )

@@ -15,9 +15,9 @@ from tests.lab.sim.files import REWOUND, client_writes
 from tests.lab.sim.node import Node
 from tests.lab.sim.simulation import Simulation
 from zkboot.model import GenerationState
-from zkboot.restore import active_cluster
 
 THEIRS = 1_000_000  # the numbers of the second region's writes begin here
+SILENCE = 300.0  # seconds for which the old region has sent nothing when its data is restored
 SENDS = 12.0  # seconds in which the members send some of their writes
 
 
@@ -40,7 +40,7 @@ def begin_to_take_over(old: Director, new: Director) -> Node:
     backups.objects._now = lambda: max(old.sim.now, sim.now)
     sim.ledger._number = THEIRS
     catch_up(new, old)
-    new.run(active_cluster.max_seconds_between_segments(sim.settings))
+    new.run(SILENCE)
     allow_auto_restore(sim)
     sim.scale(3)
     new.wait(lambda: len(sim.living()) == 3 and all("has no record" in node.said for node in sim.living()), "all halt")
@@ -50,11 +50,9 @@ def begin_to_take_over(old: Director, new: Director) -> Node:
 
 
 def take_over(old: Director, new: Director) -> None:
-    sim, backups, seed = new.sim, new.sim.backups, begin_to_take_over(old, new)
-    new.wait(lambda: seed.files.generation is not None, "the seed has its disk")
-    assert not marks(new), "the former data may still continue"
-    new.wait(sim.settled, "the cluster serves there")
-    assert marks(new) == [f"{backups.prefix}{old.record().cluster_id}.moved.json"]
+    begin_to_take_over(old, new)
+    new.wait(new.sim.settled, "the cluster serves there")
+    assert not marks(new), "only the operator's command marks a cluster"
 
 
 def marks(region: Director) -> list[str]:
@@ -66,10 +64,7 @@ def catch_up(late: Director, other: Director) -> None:
 
 
 @pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(2, 21))])
-def test_each_region_restores_only_its_own_history(
-    directed: Director, there: Director, seed: int, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(NodeBackups, "describe_move", lambda *_: "")  # as if the old region could not read its mark
+def test_each_region_restores_only_its_own_history(directed: Director, there: Director, seed: int) -> None:
     choose, regions = Random(seed), [directed, there]
     directed.grow(3)
     directed.back_up()
@@ -93,7 +88,7 @@ def test_each_region_restores_only_its_own_history(
     assert directed.record().zk_epoch < there.record().zk_epoch
 
 
-def test_the_source_is_marked_although_the_restore_is_completed_by_a_reseed(directed: Director, there: Director) -> None:
+def test_a_restore_that_is_completed_by_a_reseed_marks_no_cluster(directed: Director, there: Director) -> None:
     directed.grow(3)
     directed.back_up()
     streams.schedule_shipping(directed.sim, Random(1))
@@ -106,7 +101,7 @@ def test_the_source_is_marked_although_the_restore_is_completed_by_a_reseed(dire
     assert restoring.state is GenerationState.RESTORING and not marks(there)
     there.terminate(seed)
     there.assert_recovers()
-    assert restoring.generation not in there.record().created and len(marks(there)) == 1
+    assert restoring.generation not in there.record().created and not marks(there)
 
 
 @pytest.mark.parametrize("lost", [2, 3])

@@ -10,7 +10,7 @@ from zkboot.actions import membership_changes, promises, seeding, state_writes, 
 from zkboot.actions.context import ActionContext
 from zkboot.errors import Halted, StaleState
 from zkboot.loop import cycle
-from zkboot.model import ClusterIdentity, DiskState, GenerationOrigin, GenerationState, Intent, ReportedState
+from zkboot.model import DiskState, GenerationOrigin, GenerationState, Intent, ReportedState
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.record import store as records
 
@@ -121,16 +121,6 @@ def test_a_seed_with_less_data_than_was_proved_is_not_lossless(directed: Directo
     record = context.record._replace(origin=GenerationOrigin(0.0, node.files.zxid + 1, whole=True), zk_epoch=9)
     origin = seeding.expire_sessions_unless_lossless(context, record)
     assert origin and not origin.whole
-
-
-def test_the_source_of_a_restore_is_marked_only_if_its_data_goes_on(directed: Director, monkeypatch: pytest.MonkeyPatch) -> None:
-    context = context_of(directed.grow(1)[0], directed)
-    context = with_facts(context, record=context.record._replace(state=GenerationState.RESTORING, generation=2))
-    marked: list[object] = []
-    monkeypatch.setattr(context.world.backups, "write_move_marker", lambda record, *_: marked.append(record))
-    for generation in (1, 2):
-        seeding.write_move_marker_if_restored(context, ClusterIdentity(context.record.cluster_id, generation))
-        assert len(marked) == generation - 1
 
 
 @pytest.mark.parametrize("doubt", ["", "a generation begins", "the report is new", "EC2 omits this node", "EC2 knows it by id"])

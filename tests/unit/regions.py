@@ -90,14 +90,9 @@ class Site:
     def warning(self) -> str:
         return self.backups.describe_move(self.own)
 
-    def restores(self, name: str, began: float) -> None:
-        """Its seed has restored that backup from the copies."""
+    def restored(self, name: str, began: float) -> None:
+        """Its seed has restored that backup from the copies, and a majority has served since."""
         self.record.source, self.record.origin = f"s3://copies/{BACKUPS_PREFIX}{name}", GenerationOrigin(began, 0x10, parent=0)
-
-    def restored(self, name: str, began: float, after: float = 3600.0) -> None:
-        """The same, and a majority has served since."""
-        self.restores(name, began)
-        self.backups.write_move_marker(self.record, began + after, print)
         self.record.created = (3,)
 
 

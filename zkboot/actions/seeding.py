@@ -117,7 +117,6 @@ def begin_reseed(context: ActionContext) -> None:
         ),
         "reseed",
     )
-    write_move_marker_if_restored(context, data_identity)
 
 
 def begin_restore(context: ActionContext) -> None:
@@ -129,7 +128,6 @@ def begin_restore(context: ActionContext) -> None:
     replace_observed_record(
         context, build_restore_record(context, backup, context.settings.backup.prefix + backup.source_name), "restore"
     )
-    write_move_marker_if_restored(context, backup.identity)
 
 
 def build_restore_record(context: ActionContext, backup: BackupSummary, source: str) -> ClusterRecord:
@@ -340,26 +338,8 @@ def read_restored_backup_identity(context: ActionContext) -> ClusterIdentity | N
 
 
 def mark_generation_created(context: ActionContext) -> None:
-    """Mark the generation as created in the record. Several nodes may try, and the first node succeeds.
-
-    The move marker of a restore is written only now: until a majority serves, the former data may still continue instead.
-    """
-    write_move_marker_if_restored(context, ClusterIdentity(context.record.cluster_id, context.record.generation))
+    """Mark the generation as created in the record. Several nodes may try, and the first node succeeds."""
     update_record_with_retry(context, with_generation_created, "set created")
-
-
-def write_move_marker_if_restored(context: ActionContext, continued_identity: ClusterIdentity | None) -> None:
-    """Write the marker for the inactive cluster, if the record is of a restore and `continued_identity` is the restored data.
-
-    That is the case when the generation is created, or when the next generation continues it because its seed was lost first.
-    The ensemble never waits for the marker: the operator's command tries again, and says so if no marker could be written.
-    """
-    record = context.record
-    if record.state is GenerationState.RESTORING and continued_identity == ClusterIdentity(record.cluster_id, record.generation):
-        try:
-            context.world.backups.write_move_marker(record, context.observation.date, context.log)
-        except UnknownFact as error:
-            context.log(f"the source of the restore is not marked as moved, because it may still run: {error.problem}")
 
 
 def with_generation_created(record: ClusterRecord) -> ClusterRecord:

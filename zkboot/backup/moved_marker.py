@@ -28,7 +28,7 @@ class MovedMarker(NamedTuple):
     successor_cluster_id: str  # the cluster in which the data continues; "" if the marker cannot be read
     last_common_zxid: int  # the last transaction that both clusters have; 0 if that is unknown
     reason: MoveReason = MoveReason.MOVE
-    stated: bool = False  # an operator has stated the reason; otherwise zkboot may have inferred it from the stream
+    stated: bool = False  # an operator has stated the reason; up to 0.20.0, zkboot also guessed it from the stream
 
     @property
     def is_stated_rehearsal(self) -> bool:

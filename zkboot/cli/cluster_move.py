@@ -17,7 +17,15 @@ from zkboot.cli.command_support import (
     report_nothing_done_on_signal,
 )
 from zkboot.cli.request_handler import ConfirmationNeeded
-from zkboot.errors import EXIT_DONE, UnknownFact, UnreadableObject, UsageError, remaining_work_on_signal
+from zkboot.errors import (
+    EXIT_DONE,
+    EndedBySignal,
+    UnknownFact,
+    UnreadableObject,
+    UsageError,
+    ZkbootError,
+    remaining_work_on_signal,
+)
 from zkboot.loop.cycle import plan_cycle
 from zkboot.model import ClusterRecord, GenerationState
 from zkboot.operator import preconditions
@@ -102,7 +110,7 @@ def settle_purpose(
     """
     own_id = read_own_cluster_id(node_world, settings) or ""
     source_id = _find_competitor(restore_plan, own_id, settings)
-    if source_id and not any((options.rehearsal, _takes_clients(options), options.confirm, options.dry_run)):
+    if source_id and not any((options.rehearsal, _takes_clients(options), options.dry_run)):
         _ask_for_purpose(options, f"takes the data of another cluster named {settings.cluster}, {source_id}")
         refuse_accidental_restore(options, node_world, settings)
     if options.rehearsal:
@@ -145,8 +153,7 @@ def _ask_for_purpose(options: Namespace, effect: str) -> None:
     operator = getattr(options, "operator", None)
     if operator is None:
         restore_purpose.ask_for_purpose(options, effect)
-    elif operator.agreed:
-        # An older zkboot on the operator's machine has taken the question for a confirmation.
+    elif operator.agreed or options.confirm:  # the operator's machine will not ask again
         raise UsageError(restore_purpose.PURPOSE_MISSING, restore_purpose.PURPOSE_ADVICE)
     else:
         raise ConfirmationNeeded(ConfirmationQuestion(effect, restore_purpose.PURPOSE_QUESTION))
@@ -209,7 +216,7 @@ def refuse_accidental_restore(options: Namespace, node_world: World, settings: S
 
 
 def _advise_on_serving_cluster(buckets: BackupBuckets, settings: Settings, record: ClusterRecord, is_rehearsal: bool) -> str:
-    """Say which cluster serves here, and what it lacks. A marker that zkboot has guessed may be wrong, so both ways are named."""
+    """Say which cluster serves here, and what it lacks. A marker that no operator has stated may be wrong: name both ways."""
     own_name = _name_own_cluster(record)
     markers = active_cluster.read_own_markers(buckets, record.cluster_id)
     if is_rehearsal and not markers:
@@ -246,14 +253,47 @@ def _is_stated_move(buckets: BackupBuckets, cluster_id: str, successor_id: str) 
     return any(marker.stated and marker.successor_cluster_id == successor_id for marker in markers.values())
 
 
+def execute_or_warn_of_missing_marker(
+    options: Namespace, node_world: World, settings: Settings, restore_plan: RestorePlan, execute: Callable[[], int]
+) -> int:
+    """Return the exit code of `execute`. If the command ends before the restore does, name the step that is then left.
+
+    The members finish a restore that has begun, but they do not know its purpose, and mark no cluster.
+    """
+    try:
+        exit_code = execute()
+    except (ZkbootError, EndedBySignal) as error:
+        if not isinstance(error, CommandRefused):
+            _warn_of_missing_marker(options, node_world, settings, restore_plan)
+        raise
+    if exit_code != EXIT_DONE:
+        _warn_of_missing_marker(options, node_world, settings, restore_plan)
+    return exit_code
+
+
+def _warn_of_missing_marker(options: Namespace, node_world: World, settings: Settings, restore_plan: RestorePlan) -> None:
+    if not _takes_clients(options):
+        return
+    own_id = ""
+    with suppress(UnknownFact):  # then the restore may have begun
+        stored = records.read_record(node_world.store, settings.cluster)
+        if stored is None or stored[0].source != restore_plan.source:
+            return
+        own_id = stored[0].cluster_id
+    if source_id := _find_competitor(restore_plan, own_id, settings):
+        command = active_cluster.format_clients_stay_command(source_id)
+        make_logger(options)(
+            f"WARNING: cluster {source_id} is not marked as moved yet, and the members do not mark it. "
+            f"Once `zkboot status` shows that the restored cluster serves, type {command}, which restores nothing"
+        )
+
+
 def mark_inactive_cluster_after_restore(
     options: Namespace, node_world: World, settings: Settings, restore_plan: RestorePlan
 ) -> None:
     """Mark the inactive cluster as moved once the restored cluster serves, and tell the operator the result.
 
-    The member that completed the generation has tried this once. But that member does not wait for the source's stream, and it
-    may run an older zkboot. A failure is only a warning, because a pipeline that repeats the command would replace the data
-    again.
+    A failure is only a warning, because a pipeline that repeats the command would replace the data again.
     """
     buckets = open_backup_buckets(settings)
     log = make_logger(options)
@@ -271,8 +311,6 @@ def mark_inactive_cluster_after_restore(
         with remaining_work_on_signal(unfinished):
             if source_id and _takes_clients(options):
                 _write_moved_markers(node_world, buckets, record, {source_id: restore_plan.last_zxid}, log)
-            elif source_id:
-                _announce_move_once_source_state_is_known(node_world, buckets, settings, record, source_id, log)
             elif options.clients_stay_here and (competitors := active_cluster.find_competitors(buckets, settings, record, None)):
                 _write_moved_markers(node_world, buckets, record, competitors, log)
     except UnknownFact as error:
@@ -289,36 +327,3 @@ def _write_moved_markers(
     node_world.backups.describe_move(record.cluster_id)  # this node's alarm ends at once
     locations = " and ".join(str(repository.location) for repository in buckets.repositories)
     log(f"the clients stay here: cluster {' and '.join(sorted(competitors))} is marked as moved in {locations}")
-
-
-def _announce_move_once_source_state_is_known(
-    node_world: World,
-    buckets: BackupBuckets,
-    settings: Settings,
-    record: ClusterRecord,
-    source_id: str,
-    log: Callable[[str], None],
-) -> None:
-    """Announce the restore as soon as it is known whether the source cluster still runs, or warn that this stays unknown.
-
-    The wait lasts as long as a running source may write nothing to its stream, and a little longer in case the bucket fails.
-    """
-    deadline = (
-        node_world.clock.monotonic() + active_cluster.max_seconds_between_segments(settings) + 2 * settings.timing.turn_pause
-    )
-    while True:
-        try:
-            now = buckets.primary.list_objects().listed_at
-            active_cluster.mark_inactive_cluster(buckets, settings, record, now, log, keep_rehearsal=False)
-            if not node_world.backups.describe_move(record.cluster_id):
-                log(f"cluster {source_id} is marked as moved, because its stream has stopped and the command has no --rehearsal")
-            return
-        except UnknownFact as error:
-            if isinstance(error, active_cluster.NoEvidence) or node_world.clock.monotonic() >= deadline:
-                log(
-                    f"WARNING: it is unknown whether cluster {source_id} still runs ({error.problem}), so it is not"
-                    " marked as moved. If the clients stay here, type"
-                    f" {active_cluster.format_clients_stay_command(source_id)}, which restores nothing"
-                )
-                return
-        node_world.clock.sleep(settings.timing.turn_pause)

@@ -96,7 +96,7 @@ def run_command_on_member(options: Namespace, argv: list[str], member_execution:
         effect = f"on {member.id} {question.effect}"
         if options.confirm or not sys.stdin.isatty():
             log(f"`zkboot {options.command}` {effect}")
-        with restore_purpose.keep_rehearsal_in_advice(options):
+        with restore_purpose.keep_purpose_in_advice(options):
             confirm_with_cluster_name(options, settings, effect)
         with _add_cancel_advice_to_signal(options) if facts.record else nullcontext():
             return run_on(member, question.plan, question.before)[0]
@@ -187,11 +187,14 @@ def _print_answer(answer: CommandResult, rewrite: Callable[[str], str]) -> Confi
 
 
 def strip_routing_options(argv: list[str]) -> list[str]:
-    """Return the command line without the options that say where the command runs."""
+    """Return the command line without the options for this machine: where the command runs, and the confirmation.
+
+    Without `--confirm`, a member sends back each of its questions. With it, a member of 0.20.0 would guess a restore's purpose.
+    """
     kept = []
     words = iter(argv)
     for word in words:
-        if word.partition("=")[0] not in ("--cluster", "--region", "--instance", "--live"):
+        if word.partition("=")[0] not in ("--cluster", "--region", "--instance", "--live", "--confirm"):
             kept.append(word)
         elif "=" not in word and word != "--live":
             next(words, "")

@@ -130,9 +130,9 @@ def restore(options: Namespace) -> int:
     cluster is created from the backup. If no cluster of this name has existed here, the cluster gets a new id, and you must give
     --from or --adopt-cluster-id.
 
-    A restore from another cluster of the same name needs --rehearsal or --clients-stay-here, or else it asks which one you mean.
-    Only with --confirm it does not ask: the other cluster is then marked as moved if its stream has stopped. You can also give
-    --clients-stay-here later, by itself or with --of. The command then restores nothing and stops no server.
+    A restore from another cluster of the same name needs --rehearsal, --clients-stay-here or --planned-move. Without such a
+    flag, the command asks what the restore is for, and with --confirm it is refused. You can also give --clients-stay-here later,
+    by itself or with --of. The command then restores nothing and stops no server.
 
     A time such as '10m ago' moves on. If a restore does not finish, it says what to write in its place for the next run.
     """
@@ -178,14 +178,16 @@ def restore(options: Namespace) -> int:
         return EXIT_DONE
     pinned_zxid = None if options.name else restore_plan.last_zxid  # a backup's name fixes the restore point already
     essentials = f"{restore_plan.manifest.cluster_id} {restore_plan.last_zxid} {restore_plan.last_stop_proved}"
-    with restore_purpose.keep_rehearsal_in_advice(options):
+    with restore_purpose.keep_purpose_in_advice(options):
         confirm_with_cluster_name(options, settings, effect, essentials, pinned_zxid)
 
     def restore_and_settle(node_world: "World", own_settings: Settings, log: "CycleLogger") -> int:
         mark_rehearsal = partial(cluster_move.mark_rehearsal_before_restore, options, repository, own_settings, restore_plan)
-        exit_code = execution.execute_restore_plan(
-            node_world, own_settings, log, restore_plan, options.replace_live, mark_rehearsal if options.rehearsal else None
+        prepare = mark_rehearsal if options.rehearsal else None
+        execute = partial(
+            execution.execute_restore_plan, node_world, own_settings, log, restore_plan, options.replace_live, prepare
         )
+        exit_code = cluster_move.execute_or_warn_of_missing_marker(options, node_world, own_settings, restore_plan, execute)
         if exit_code == EXIT_DONE:
             cluster_move.mark_inactive_cluster_after_restore(options, node_world, own_settings, restore_plan)
             # A cluster that had a marker until now has left the DNS records alone.

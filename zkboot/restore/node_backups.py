@@ -13,7 +13,7 @@ from zkboot.backup.repository import BackupRepository
 from zkboot.backup.restore_source import RestoreSource, parse_restore_source
 from zkboot.backup.verify import LogCallback
 from zkboot.errors import DamagedData, UnknownFact, ZkbootError
-from zkboot.model import BackupSummary, ClusterIdentity, ClusterRecord, GenerationOrigin, Report
+from zkboot.model import BackupSummary, ClusterIdentity, GenerationOrigin, Report
 from zkboot.restore import active_cluster, leftover_backups, seed_files
 from zkboot.restore.seed_files import summarize_backup, summarize_backup_with_stream
 from zkboot.settings.loading import Settings
@@ -159,9 +159,6 @@ class NodeBackups:
             if is_own_prefix:
                 self._primary.mark_damaged(parsed_source.backup_name, os.uname().nodename, damage)
             raise
-
-    def write_move_marker(self, record: ClusterRecord, now: float, log: LogCallback) -> None:
-        active_cluster.mark_inactive_cluster(self._buckets, self._settings, record, now, log)
 
     def _open_source_repository(self, source: RestoreSource) -> BackupRepository:
         if source.prefix != self._primary.prefix and source.location:  # the cluster's own prefix may look like a URL

@@ -8,7 +8,7 @@
 | a generation's lineage marker | before its seed starts | before the generation's first segment there |
 | a log tail at a shutdown | at once | only with a shutdown report |
 | the shutdown report of a group that was scaled to zero | at once | at once |
-| the marker of a move or a rehearsal | at once | at once; a failure is only a warning |
+| the marker of a move or a rehearsal | at once | at once (`zkboot.restore.active_cluster`) |
 
 Nothing in the primary region waits for the copy bucket. So any object may be missing there, and its absence proves nothing.
 """
@@ -16,10 +16,8 @@ Nothing in the primary region waits for the copy bucket. So any object may be mi
 from collections.abc import Callable
 from typing import NamedTuple
 
-from zkboot.backup import moved_marker
 from zkboot.backup.repository import BackupRepository
 from zkboot.backup.store import ObjectStore
-from zkboot.errors import AccessDenied, UnknownFact
 from zkboot.model import ClusterIdentity, Report
 from zkboot.settings.keys import Settings
 from zkboot.stream import lineage_markers, log_shipping, shutdown_reports
@@ -62,13 +60,3 @@ class BackupBuckets(NamedTuple):
             shutdown_reports.write_shutdown_report(repository, report)
         if self.copy:
             log_shipping.upload_log_tail(self.copy, open_log_reader(), report.identity, report.server_id, report.data.zxid)
-
-    def write_moved_marker(self, cluster_id: str, marker: moved_marker.MovedMarker, log: Callable[[str], None]) -> None:
-        """Write a cluster's moved marker to both buckets. A denied write, or a failure of the copy bucket, is only a warning."""
-        for repository in self.repositories:
-            try:
-                moved_marker.write_marker(repository, cluster_id, marker)
-            except UnknownFact as error:
-                if repository is self.primary and not isinstance(error, AccessDenied):
-                    raise
-                log(f"WARNING: {repository.location} lacks the mark for cluster {cluster_id} ({marker}): {error}")

@@ -262,8 +262,9 @@ def after_a_rehearsal(walk: Walk) -> None:
 
 
 def move_back(walk: Walk) -> None:
-    walk.type(f"zkboot restore --from {PLACE} --of {walk.ids[THERE]} --replace-live --cluster orders --confirm orders")
-    walk.type("zkboot restore --clients-stay-here --cluster orders --confirm orders")  # the source still runs
+    restore = f"zkboot restore --from {PLACE} --of {walk.ids[THERE]} --replace-live --cluster orders --confirm orders"
+    assert "Add --rehearsal" in walk.type(restore, code=2)
+    walk.type(f"{restore} --clients-stay-here")  # the source still runs
     assert names(walk.zk(HOME)) == {"app", "after-the-backup", "only-new"}
     timer_fires(walk.zk(THERE))
     expect_alarm_moved(walk.zk(THERE), True)

@@ -182,9 +182,8 @@ def test_the_data_is_restored_in_another_region(story: AlarmStory) -> None:
     (new,) = other.wait_until(lambda: other.living, "the other cluster's instance is launched")
     wait_for_log_line(new, "halted: ", region, LONG_TIMEOUT_SECONDS)
     source = "--from", f"s3://{VAULT_BUCKET}/backups/{CLUSTER}/"
-    for arguments in (source, ("--clients-stay-here",)):
-        done = new.zkboot("restore", *arguments, "--confirm", CLUSTER, timeout=LONG_TIMEOUT_SECONDS)
-        assert done.returncode == 0, done.stdout
+    done = new.zkboot("restore", *source, "--clients-stay-here", "--confirm", CLUSTER, timeout=LONG_TIMEOUT_SECONDS)
+    assert done.returncode == 0, done.stdout
     story.run_timer("backup")
     with story.alarm("moved") as reader:
         reader.run_the_mails_command("this cluster is not the active one")

@@ -18,6 +18,7 @@ from tests.lab.ledger import LEDGER_ZNODE, Ledger
 from tests.lab.region import REGION, Region
 from tests.lab.restores import CONFIRM, ensure_current_backup, lose_all_disks
 from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, read_cluster_record, read_row_name, wait_for_log_line
+from tests.lab.settings import ALLOW_LOSS
 from tests.lab.stage import Stage
 from tests.lab.vault import VAULT_BUCKET, VAULT_REGION
 from tests.scenarios.copies import ADOPT_ID_FLAGS, COPY_BUCKET, create_ensemble_with_copies, terminate_all
@@ -35,7 +36,7 @@ def region(stage: Stage) -> Iterator[Region]:
 
 
 def with_copies_as_its_bucket(region: Region, size: int, halted: str) -> Group:
-    new = launched(region.group(0, aws_region=VAULT_REGION, bucket=COPY_BUCKET), size)
+    new = launched(region.group(0, aws_region=VAULT_REGION, bucket=COPY_BUCKET, settings=ALLOW_LOSS), size)
     for machine in new.living:
         wait_for_log_line(machine, halted, region, LONG_TIMEOUT_SECONDS)
     assert read_cluster_record(new) == {}
@@ -76,13 +77,16 @@ def test_two_regions_that_share_a_bucket_never_mix_their_histories(region: Regio
     assert seen(new) == {"both": 5, "new": 20, "old": 0}
 
 
-def moved_to_the_other_region(region: Region, *flags: str) -> tuple[Group, str]:
+def moved_to_the_other_region(region: Region, purpose: str) -> tuple[Group, str]:
     vault.put_vault_policy(region, [vault.node_role_arn(REGION), vault.node_role_arn(VAULT_REGION)], [ADMIN.arn])
     new = applied(region, 1, VAULT_REGION, **TO_VAULT)
     wait_for_log_line(
         new.living[0], f"{NO_RECORD}, but there is .* `zkboot restore --from {IN_VAULT} --of ", region, LONG_TIMEOUT_SECONDS
     )
-    return new, typed(new, "restore", "--from", IN_VAULT, *flags, *CONFIRM)
+    refusal = typed(new, "restore", "--from", IN_VAULT, *CONFIRM, code=2)
+    assert purpose in refusal and read_cluster_record(new) == {}
+    assert [key for key in region.objects(bucket=VAULT_BUCKET) if "moved" in key] == []
+    return new, typed(new, "restore", "--from", IN_VAULT, purpose, *CONFIRM)
 
 
 def warning(zk: Group) -> str:
@@ -95,7 +99,7 @@ def warning(zk: Group) -> str:
 def test_the_old_region_returns_and_the_data_moves_back(region: Region) -> None:
     old = production(region, 1)
     old.living[0].power_cut()
-    new, told = moved_to_the_other_region(region)
+    new, told = moved_to_the_other_region(region, "--clients-stay-here")
     assert "nothing was lost" not in told and seen(new)["both"] == 5
     write(new, "new", 3, VAULT_BUCKET)
     old.living[0].power_on()
@@ -104,15 +108,13 @@ def test_the_old_region_returns_and_the_data_moves_back(region: Region) -> None:
     listed = typed(None, *shlex.split(warning(old).split("`")[1])[1:])
     assert set(re.findall(r"/(?:old|new|both)-\d", listed)) == {"/old-0", "/old-1"} and not warning(new)
 
-    assert "Add `--of " in typed(old, "restore", "--from", IN_VAULT, "--replace-live", *CONFIRM, code=1)
-    move_back = "restore", "--from", IN_VAULT, "--of", read_cluster_record(new)["cluster_id"], *CONFIRM
-    told = typed(old, *move_back, "--replace-live")
-    assert seen(old) == {"both": 5, "new": 3, "old": 0} and not warning(new), "a cluster that runs is not marked unasked"
+    move_back = "restore", "--from", IN_VAULT, *CONFIRM  # the marker tells which of the two clusters there is the active one
+    typed(old, *move_back, "--replace-live", "--rehearsal")
+    assert seen(old) == {"both": 5, "new": 3, "old": 0} and not warning(new), "a rehearsal does not mark the other cluster"
     write(old, "old", 4, VAULT_BUCKET)
     generation = read_cluster_record(old)["generation"]
-    assert "keeps its data" in typed(old, *move_back, "--clients-stay-here", code=1)
-    (printed,) = re.findall(r"WARNING: this cluster is a rehearsal .* `zkboot (restore .*?)`", told)
-    assert laptop.run_zkboot_cli(*shlex.split(printed), *CONFIRM, cluster="").code == 0
+    assert "that is a rehearsal" in typed(old, *move_back, "--clients-stay-here", code=1)
+    typed(old, "restore", "--clients-stay-here", *CONFIRM)
     assert seen(old) == {"both": 5, "new": 3, "old": 4} and read_cluster_record(old)["generation"] == generation
     assert warning(new) and not warning(old)
     assert [key for key in region.objects(bucket=VAULT_BUCKET) if "moved" in key] == [
@@ -138,7 +140,7 @@ def test_a_planned_move_loses_nothing_and_says_so(region: Region) -> None:
 
 @pytest.mark.slow
 def test_a_cluster_halts_if_only_the_copy_has_its_last_writes(region: Region) -> None:
-    zk = production(region, 1)
+    zk = production(region, 1, settings=ALLOW_LOSS)
     to_the_first_bucket = Fault(faults.unavailable, (), "s3:*", 0, lambda environ: f"{BUCKET}/streams/" in environ["PATH_INFO"])
     with region.gateway.add(to_the_first_bucket):
         for _ in range(4):  # each round waits for the next segment
@@ -174,7 +176,7 @@ def test_no_empty_cluster_begins_over_hidden_copies(region: Region, source: str)
     new = with_copies_as_its_bucket(region, 1, f"{NO_RECORD}, but there is a deleted backup .*`zkboot {advised} TIME`")
     assert "zkboot backups --as-of TIME" in typed(new, "restore", *ADOPT_ID_FLAGS, code=1)
     assert read_row_name(new.living[0]) == "record_lost"
-    typed(new, "restore", *source.split(), "--as-of", before, *CONFIRM)
+    typed(new, "restore", *source.split(), "--as-of", before, "--clients-stay-here", *CONFIRM)
     assert seen(new)["both"] == 5
 
 
@@ -198,7 +200,7 @@ def test_the_data_outlives_a_break_in(region: Region) -> None:
     assert "created" in typed(None, "history", "/both-4", *place) and "1 bytes" in typed(None, "show", "/both-4", *place)
     new = applied(region, 3, VAULT_REGION, more=vault.read_statements(VAULT_BUCKET))
     new.wait_serving(3, LONG_TIMEOUT_SECONDS)
-    typed(new, "restore", *place, "--replace-live", *CONFIRM)
+    typed(new, "restore", *place, "--replace-live", "--clients-stay-here", *CONFIRM)
     new.wait_serving(3, LONG_TIMEOUT_SECONDS)
     assert seen(new) == {"both": 5, "old": 1, "new": 0}, "exactly what the copy had before the break-in is back"
     with ensemble.client(new.leader().address) as session:

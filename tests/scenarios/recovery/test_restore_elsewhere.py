@@ -91,10 +91,12 @@ def test_a_region_is_lost_and_its_cluster_goes_on_in_another(region: Region) -> 
     refused = typing.zkboot("restore", *CONFIRM)
     assert refused.returncode == 1 and "no cluster zk has existed here" in refused.stdout, refused.stdout
     assert "--adopt-cluster-id" in refused.stdout and read_cluster_record(there) == {}
+    refused = typing.zkboot("restore", "--adopt-cluster-id", *CONFIRM, timeout=LONG_TIMEOUT_SECONDS)
+    assert refused.returncode == 2 and "Add --rehearsal" in refused.stdout and read_cluster_record(there) == {}, refused.stdout
     done = typing.zkboot("restore", *ADOPT_ID_FLAGS, timeout=LONG_TIMEOUT_SECONDS)
     assert done.returncode == 0 and begun_from(name, done.stdout), done.stdout
     again = other.zkboot("restore", "--of", before["cluster_id"], *ADOPT_ID_FLAGS)
-    assert again.returncode == 1 and "To replace it anyway, add --replace-live" in again.stdout, again.stdout
+    assert again.returncode == 1 and "if it has been restored already" in again.stdout, again.stdout
     there.wait_serving(3, LONG_TIMEOUT_SECONDS)
     assert_generation_created(there, before["generation"] + 1)
     assert (

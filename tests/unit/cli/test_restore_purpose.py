@@ -1,6 +1,9 @@
 """`zkboot restore` from another cluster of the same name: what it asks, what it refuses, and which cluster it marks."""
 
 import io
+import json
+import re
+from collections.abc import Callable
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -19,7 +22,7 @@ from zkboot.host.clock import SystemClock
 from zkboot.model import ClusterIdentity, ClusterRecord, GenerationState
 from zkboot.operator import forced_recovery, preconditions
 from zkboot.remote import member_selection, run_command
-from zkboot.remote.request import QUESTION_PREFIX, CommandResult
+from zkboot.remote.request import QUESTION_PREFIX, CommandResult, Request
 from zkboot.restore import active_cluster
 
 COPIES = f"s3://copies/{BACKUPS_PREFIX}"
@@ -35,6 +38,7 @@ class Stack(Site):
         self.backup = ran(self.copies, OWN, START_TIME)
         self.restore_count = 0
         self.is_interrupted = False
+        self.exit_code = 0
         self.record.intent = self.record.state = None
         self.world.clock = SystemClock()
         self.world.metadata = SimpleNamespace(
@@ -51,13 +55,14 @@ class Stack(Site):
         patch.setattr(restore_command, "start_generation_and_back_up", lambda _, run, done: run(self.world, self.settings, print))
         patch.setattr(forced_recovery, "start_new_generation", self.complete_generation)
 
-    def complete_generation(self, *_: Any) -> int:
+    def complete_generation(self, *arguments: Any) -> int:
         """Do what the members do, which know only the buckets, and not the command line."""
         self.restore_count += 1
         self.restored(self.backup, START_TIME + 600)
+        self.record.source = arguments[-1]
         if self.is_interrupted:
             raise EndedBySignal(2)
-        return 0
+        return self.exit_code
 
     def type(self, *flags: str, answers: str = "") -> int:
         terminal = io.StringIO(answers)
@@ -84,14 +89,42 @@ def test_a_rehearsal_never_marks_production(stack: Stack, case: str, capsys: pyt
     assert "--clients-stay-here" not in "".join(capsys.readouterr()) + stack.warning
 
 
-@pytest.mark.parametrize("flags", [("--clients-stay-here",), ()])
-def test_the_real_day_after_a_rehearsal_needs_no_cluster_id(
-    stack: Stack, flags: tuple[str, ...], capsys: pytest.CaptureFixture[str]
+@pytest.mark.parametrize("answers", ["", "clients-stay-here\n"], ids=["no terminal", "terminal"])
+def test_a_script_without_a_purpose_is_refused(stack: Stack, answers: str, capsys: pytest.CaptureFixture[str]) -> None:
+    assert (stack.type(*CONFIRM, answers=answers), stack.restore_count) == (2, 0)
+    assert marked(stack.copies) == marked(stack.first) == set()
+    refusal = capsys.readouterr().err
+    assert all(flag in refusal for flag in ("--rehearsal", "--clients-stay-here", "--planned-move"))
+
+
+@pytest.mark.parametrize("answer", ["rehearsal", "clients-stay-here"])
+def test_the_advice_to_confirm_carries_the_answer(stack: Stack, answer: str, capsys: pytest.CaptureFixture[str]) -> None:
+    assert stack.type(answers=f"{answer}\nno\n") == 2
+    flags = capsys.readouterr().err.rpartition("give the cluster's name: ")[2].split()
+    assert stack.type(*flags) == 0 and marked(stack.copies) == {"new" if answer == "rehearsal" else "c"}
+
+
+@pytest.mark.parametrize("exit_code", [130, 1], ids=["interrupted", "timed out"])
+def test_a_move_that_the_members_finish_names_the_command_that_marks(
+    stack: Stack, exit_code: int, capsys: pytest.CaptureFixture[str]
 ) -> None:
+    stack.is_interrupted, stack.exit_code = exit_code == 130, exit_code
+    assert stack.type("--clients-stay-here", *CONFIRM) == exit_code and not marked(stack.copies)
+    (printed,) = re.findall("is not marked as moved yet.* type `zkboot (.*?)`", capsys.readouterr().out)
+    assert parser.run_command_line([*printed.split(), *CONFIRM]) == 0
+    assert (marked(stack.copies), stack.restore_count) == ({"c"}, 1)
+
+
+def test_a_move_that_has_not_begun_does_not_advise_to_mark(stack: Stack, capsys: pytest.CaptureFixture[str]) -> None:
+    stack.patch.setattr(forced_recovery, "start_new_generation", lambda *_: 1)
+    assert stack.type("--clients-stay-here", *CONFIRM) == 1 and "--clients-stay-here" not in "".join(capsys.readouterr())
+
+
+def test_the_real_day_after_a_rehearsal_needs_no_cluster_id(stack: Stack, capsys: pytest.CaptureFixture[str]) -> None:
     assert stack.type("--rehearsal", *CONFIRM) == 0
     stack.back_up()
     assert stack.backups.suggest_restore_without_record().startswith(f"`zkboot restore --from {COPIES} --of c`")
-    assert stack.type(*flags, *CONFIRM) == 0 and "cluster c is marked as moved" in capsys.readouterr().out
+    assert stack.type("--clients-stay-here", *CONFIRM) == 0 and "cluster c is marked as moved" in capsys.readouterr().out
     assert marked(stack.copies) == marked(stack.first) == {"c"}
 
 
@@ -118,10 +151,11 @@ def test_a_terminal_is_asked_and_has_no_default(stack: Stack, answers: str, mark
     assert marked(stack.copies) == marks
 
 
-def test_the_confirmation_of_an_older_cli_is_no_answer(stack: Stack) -> None:
-    options = parser.parse_command_line(["restore", "--from", COPIES])
-    options.operator = SimpleNamespace(agreed=True)
-    with pytest.raises(UsageError, match="add --rehearsal"):
+@pytest.mark.parametrize(("flags", "agreed"), [((), True), (CONFIRM, False)])
+def test_a_confirmation_from_another_machine_is_no_answer(stack: Stack, flags: tuple[str, ...], agreed: bool) -> None:
+    options = parser.parse_command_line(["restore", "--from", COPIES, *flags])
+    options.operator = SimpleNamespace(agreed=agreed)
+    with pytest.raises(UsageError, match="Add --rehearsal"):
         restore_command.restore(options)
 
 
@@ -169,21 +203,35 @@ def test_a_refused_rehearsal_leaves_no_marker(stack: Stack) -> None:
     assert stack.type("--rehearsal", *CONFIRM) == 1 and not marked(stack.copies)
 
 
-def test_ctrl_c_on_the_operators_machine_names_the_way_to_cancel(stack: Stack) -> None:
-    def answer(settings: Any, document: str, instance: str, request: Any, log: Any) -> CommandResult:
-        if request.plan:
-            raise EndedBySignal(2)
-        return CommandResult(0, "", QUESTION_PREFIX + '{"effect": "stops every member", "plan": "digest"}')
-
+def send_to_member(stack: Stack, answer: Callable[[Request], CommandResult], *argv: str) -> int:
     facts = SimpleNamespace(now=0.0, failed_calls=(), record=stack.record)
     stack.patch.setattr(request_sender, "load_command_settings", lambda options: stack.settings)
     stack.patch.setattr(request_sender, "gather_facts_for_command", lambda *_, **__: facts)
     stack.patch.setattr(member_selection, "rank_members_for_command", lambda facts: [SimpleNamespace(id="i-1", metrics={})])
     stack.patch.setattr(run_command, "fetch_caller_arn", lambda settings: "")
-    stack.patch.setattr(run_command, "send_request_and_wait", answer)
-    options = parser.parse_command_line(["restore", *CONFIRM])
+    stack.patch.setattr(run_command, "send_request_and_wait", lambda *arguments: answer(arguments[3]))
+    options = parser.parse_command_line(list(argv))
+    return request_sender.run_command_on_member(options, list(argv), options.definition.on_member)
+
+
+def test_a_member_of_0_20_gets_no_chance_to_guess(stack: Stack) -> None:
+    def answer(request: Request) -> CommandResult:
+        """Such a member asks for the purpose only if the command line has no --confirm."""
+        plan = "digest" if "--confirm" in request.argv else "purpose"
+        return CommandResult(0, "", "" if request.plan else QUESTION_PREFIX + json.dumps({"effect": "restores", "plan": plan}))
+
+    with pytest.raises(UsageError, match="Add --rehearsal"):
+        send_to_member(stack, answer, "restore", "--adopt-cluster-id", *CONFIRM)
+
+
+def test_ctrl_c_on_the_operators_machine_names_the_way_to_cancel(stack: Stack) -> None:
+    def answer(request: Request) -> CommandResult:
+        if request.plan:
+            raise EndedBySignal(2)
+        return CommandResult(0, "", QUESTION_PREFIX + '{"effect": "stops every member", "plan": "digest"}')
+
     with pytest.raises(EndedBySignal) as ended:
-        request_sender.run_command_on_member(options, ["restore"], options.definition.on_member)
+        send_to_member(stack, answer, "restore", *CONFIRM)
     assert "`zkboot restore --abort` cancels it" in ended.value.remaining_work
 
 

@@ -3,7 +3,6 @@
 import re
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -25,28 +24,22 @@ from tests.unit.regions import (
     voters,
 )
 from tests.unit.streams import START_TIME
-from zkboot.actions import seeding
 from zkboot.actions.seeding import MAX_UNSEEN_GENERATIONS
-from zkboot.aws import backup_locations
 from zkboot.backup import moved_marker
 from zkboot.backup.manifest import (
     MANIFEST_SUFFIX,
-    backup_name_at,
     serialize_manifest,
 )
 from zkboot.backup.moved_marker import MovedMarker, MoveReason
 from zkboot.backup.repository import IMPORT_MODE
 from zkboot.cli import cluster_move, parser
 from zkboot.errors import AccessDenied, UnknownFact
-from zkboot.host.clock import SystemClock
 from zkboot.model import (
     ClusterIdentity,
     GenerationOrigin,
-    GenerationState,
     Report,
 )
-from zkboot.restore import planning, plans
-from zkboot.restore.active_cluster import NoEvidence
+from zkboot.restore import active_cluster, planning, plans
 from zkboot.stream import lineage_markers, segments, shutdown_reports
 from zkboot.zookeeper.data.session_reset import EPOCHS_PER_GENERATION
 from zkboot.zookeeper.file_formats import data_files, transactions
@@ -98,75 +91,30 @@ def copies(monkeypatch: pytest.MonkeyPatch) -> MemoryBucket:
 
 def test_rehearsals_a_move_a_move_back_and_another_rehearsal(copies: MemoryBucket, tmp_path: Path) -> None:
     home, there = Site("c", copies, tmp_path), Site("new", copies, tmp_path)
-    name = ran(copies, OWN, START_TIME)
-    with pytest.raises(UnknownFact, match="silent for less than 72 s"):
-        there.restored(name, START_TIME + 1, after=60)
-    for hour in (1, 2):
-        ran(copies, OWN, START_TIME + hour * 3600 + 5)
-        there.restored(name, START_TIME + hour * 3600)
+    for _ in range(2):
+        active_cluster.mark_rehearsal(there.buckets, "new", "c", 0x10)
         assert not home.warning and "is a rehearsal with the data of cluster c" in there.warning
     for _ in range(2):
-        there.restored(name, START_TIME + 9000)
+        active_cluster.mark_competitors_moved(there.buckets, "new", {"c": 0x10})
         assert "was restored in cluster new" in home.warning and not there.warning
-    name = ran(copies, ClusterIdentity("new", 3), START_TIME + 19_000)
     for _ in range(2):
-        home.restored(name, START_TIME + 20_000)
+        active_cluster.mark_competitors_moved(home.buckets, "c", {"new": 0x20})
         assert "was restored in cluster c" in there.warning and not home.warning
-    there.restored(ran(copies, OWN, START_TIME + 30_005), START_TIME + 30_000)
+    active_cluster.mark_rehearsal(there.buckets, "new", "c", 0x30)
     assert not home.warning and "is a rehearsal" in there.warning
 
 
-@pytest.mark.parametrize("has_served", [True, False])
-def test_a_rehearsal_in_the_former_region_does_not_mark_production(
-    copies: MemoryBucket, tmp_path: Path, has_served: bool
-) -> None:
+def test_a_rehearsal_in_the_former_region_does_not_mark_production(copies: MemoryBucket, tmp_path: Path) -> None:
     former, production = Site("c", copies, tmp_path), Site("new", copies, tmp_path)
-    production.restored(ran(copies, OWN, START_TIME), START_TIME + 600)
-    former.record.created = (1,) * has_served
-    former.restored(ran(copies, ClusterIdentity("new", 3), START_TIME + 20_005), START_TIME + 20_000)
+    active_cluster.mark_competitors_moved(production.buckets, "new", {"c": 0x10})
+    active_cluster.mark_rehearsal(former.buckets, "c", "new", 0x20)
     assert not production.warning and "is a rehearsal with the data of cluster new" in former.warning
 
 
 def test_a_rehearsal_leaves_the_mark_of_its_source_alone(copies: MemoryBucket, tmp_path: Path) -> None:
     moved_marker.write_marker(make_repository(copies), "c", MovedMarker("third", 0x10))
-    Site("new", copies, tmp_path).restored(ran(copies, OWN, START_TIME + 5), START_TIME)
+    active_cluster.mark_rehearsal(Site("new", copies, tmp_path).buckets, "new", "c", 0x10)
     assert marked(copies) == {"c", "new"} and moved_marker.read_marker(make_repository(copies), "c") == MovedMarker("third", 0x10)
-
-
-@pytest.mark.parametrize("case", ["stream off", "stream switched off", "backup since the restore", "listing denied"])
-def test_a_source_that_may_run_is_not_marked(copies: MemoryBucket, tmp_path: Path, case: str) -> None:
-    there = Site("new", copies, tmp_path)
-    name = ran(copies, OWN, START_TIME)
-    if case == "stream off":
-        switch_stream_off(copies)
-    elif case == "listing denied":
-        listing = copies.list
-        copies.list = lambda prefix, after="": deny() if prefix.startswith(STREAMS_PREFIX) else listing(prefix, after)  # type: ignore[method-assign]
-    else:
-        ran(copies, OWN, START_TIME + (86_400 if case == "stream switched off" else 200), epoch=6)
-        switch_stream_off(copies, keep_until=START_TIME)
-    with pytest.raises(UnknownFact):
-        there.restored(name, START_TIME + (90_000 if case == "stream switched off" else 100))
-    assert marked(copies) == marked(there.first) == set()
-
-
-def test_the_last_backup_of_a_shutdown_is_no_sign_of_life(copies: MemoryBucket, tmp_path: Path) -> None:
-    ran(copies, OWN, START_TIME)
-    name = ran(copies, OWN, START_TIME + 90, epoch=6)
-    switch_stream_off(copies, keep_until=START_TIME)
-    Site("new", copies, tmp_path).restored(name, START_TIME + 900)
-    assert marked(copies) == {"c"}
-
-
-@pytest.mark.parametrize(("call", "of"), [("list", STREAMS_PREFIX), ("list", BACKUPS_PREFIX), ("get", f"{BACKUPS_PREFIX}c.")])
-def test_a_failed_call_to_the_source_decides_nothing(copies: MemoryBucket, tmp_path: Path, call: str, of: str) -> None:
-    home, there = Site("c", copies, tmp_path), Site("new", copies, tmp_path)
-    name, answer = ran(copies, OWN, START_TIME), getattr(copies, call)
-    setattr(copies, call, lambda key, *more: Away().get() if key.startswith(of) else answer(key, *more))
-    with pytest.raises(UnknownFact, match="timeout"):
-        there.restored(name, START_TIME + 100)
-    delattr(copies, call)
-    assert not home.warning and not there.warning
 
 
 def test_newer_backups_of_the_source_make_no_cluster_a_rehearsal(copies: MemoryBucket, tmp_path: Path) -> None:
@@ -174,22 +122,6 @@ def test_newer_backups_of_the_source_make_no_cluster_a_rehearsal(copies: MemoryB
     ran(copies, ClusterIdentity("new", 3), START_TIME + 10, epoch=5 + MAX_UNSEEN_GENERATIONS * EPOCHS_PER_GENERATION)
     ran(copies, OWN, START_TIME + 20)
     assert Site("new", copies, tmp_path).warning == ""
-
-
-def action_context(site: Site, said: list[str]) -> Any:
-    site.record.state = GenerationState.RESTORING
-    return SimpleNamespace(
-        record=site.record, world=site.world, observation=SimpleNamespace(date=START_TIME + 3600), log=said.append
-    )
-
-
-def test_a_generation_is_created_although_the_source_has_gone_away(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    site, said, steps = Site("new", Away(), tmp_path), list[str](), list[str]()
-    monkeypatch.setattr(backup_locations, "open_read_only_repository", lambda settings, place: make_repository(Away()))
-    monkeypatch.setattr(seeding, "update_record_with_retry", lambda context, change, name: steps.append(name))
-    site.restores(backup_name_at(START_TIME), START_TIME)
-    seeding.mark_generation_created(action_context(site, said))
-    assert steps == ["set created"] and "is not marked as moved" in said[0]
 
 
 @pytest.fixture
@@ -213,39 +145,24 @@ def stand_in_for(site: Site, patch: pytest.MonkeyPatch) -> None:
 
 
 CONFIRM = ("--confirm", "test")
+GUESSED_REHEARSAL = MovedMarker("c", 0x10, MoveReason.REHEARSAL)  # as releases up to 0.20.0 have stored it
 
 
 def test_the_operators_word_marks_a_source_that_runs(copies: MemoryBucket, tmp_path: Path, typed: Callable[..., int]) -> None:
     old, new = Site("c", copies, tmp_path), Site("new", copies, tmp_path)
     name = ran(copies, OWN, START_TIME + 5)
     new.restored(name, START_TIME)
+    moved_marker.write_marker(make_repository(copies), "new", GUESSED_REHEARSAL)
     assert re.findall("`(.*?)`", new.warning) == ["zkboot restore --clients-stay-here --of c"]
     assert (typed(new, "--dry-run"), typed(new), marked(copies)) == (0, 2, {"new"})
     for flags in (("--of", "c"), ()):
         assert typed(new, *flags, *CONFIRM) == 0
         assert moved_marker.read_cached_warning(new.settings.node.state_dir) == "", "the alarm ends"
         assert "was restored in cluster new" in old.warning and "--since 0x11" in old.warning and not new.warning
-    new.restored(name, START_TIME)
-    assert marked(copies) == {"c"}, "a member that is late does not undo it"
+    assert marked(copies) == {"c"}
 
     assert "`zkboot restore --clients-stay-here --of new`" in old.warning and typed(old, *CONFIRM) == 0
     assert new.warning and not old.warning
-
-
-def test_the_word_wins_over_a_member_that_is_just_marking_a_rehearsal(
-    copies: MemoryBucket, tmp_path: Path, typed: Callable[..., int], monkeypatch: pytest.MonkeyPatch
-) -> None:
-    new, listing = Site("new", copies, tmp_path), copies.list
-
-    def list_after_the_word(prefix: str, after: str = "") -> Any:
-        monkeypatch.setattr(copies, "list", listing)
-        assert typed(new, *CONFIRM) == 0
-        return listing(prefix, after)
-
-    name = ran(copies, OWN, START_TIME + 5)
-    monkeypatch.setattr(copies, "list", list_after_the_word)
-    new.restored(name, START_TIME)
-    assert marked(copies) == marked(new.first) == {"c"}
 
 
 def test_the_word_needs_another_cluster_and_every_bucket(
@@ -265,38 +182,24 @@ def test_the_word_needs_another_cluster_and_every_bucket(
     assert typed(new, "--of", "c", *CONFIRM) == 0 and marked(copies) == {"c"}
 
 
-@pytest.mark.parametrize(
-    ("flags", "stream", "marks", "says"),
-    [
-        ((), True, {"c"}, "cluster c is marked as moved, because its stream has stopped"),
-        ((), False, set(), "it is unknown whether cluster c still runs .* `zkboot restore --clients-stay-here --of c`"),
-        (("--clients-stay-here",), False, {"c"}, "the clients stay here"),
-        (("--planned-move",), False, {"c"}, "the clients stay here"),
-    ],
-)
-def test_the_command_marks_the_source_although_no_member_has(
-    copies: MemoryBucket,
-    tmp_path: Path,
-    monkeypatch: pytest.MonkeyPatch,
-    capsys: pytest.CaptureFixture[str],
-    flags: tuple[str, ...],
-    stream: bool,
-    marks: set[str],
-    says: str,
-) -> None:
-    """A member of zkboot 0.9.0 completes a generation without writing a mark."""
-    new, name = Site("new", copies, tmp_path), ran(copies, OWN, START_TIME)
-    if not stream:
-        switch_stream_off(copies)
-    chosen = choose_from(copies, new)
-    new.restores(name, START_TIME + 600)
-    new.world.clock = SystemClock()
-    stand_in_for(new, monkeypatch)
+def finish_restore(site: Site, name: str, plan: plans.RestorePlan, flag: str, patch: pytest.MonkeyPatch) -> None:
+    """Let the members complete the restore, and the command its last step."""
+    site.restored(name, START_TIME + 600)
+    stand_in_for(site, patch)
     cluster_move.mark_inactive_cluster_after_restore(
-        parser.parse_command_line(["restore", *flags]), new.world, new.settings, chosen
+        parser.parse_command_line(["restore", flag]), site.world, site.settings, plan
     )
+
+
+@pytest.mark.parametrize("flag", ["--clients-stay-here", "--planned-move"])
+def test_the_command_marks_a_source_that_has_no_stream(
+    copies: MemoryBucket, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], flag: str
+) -> None:
+    new, name = Site("new", copies, tmp_path), ran(copies, OWN, START_TIME)
+    switch_stream_off(copies)
+    finish_restore(new, name, choose_from(copies, new), flag, monkeypatch)
     said = capsys.readouterr().out
-    assert marked(copies) == marks and re.search(says, said) and ("WARNING" in said) == (not marks)
+    assert marked(copies) == {"c"} and "the clients stay here" in said and "WARNING" not in said
 
 
 def test_a_node_keeps_what_the_copy_said_last(copies: MemoryBucket, tmp_path: Path) -> None:
@@ -388,22 +291,16 @@ def test_a_verified_archive_that_cannot_be_read_now_is_refused_before_a_server_s
 
 @pytest.mark.parametrize("other", [{"cluster": "staging"}, {"cluster_id": "new"}, {"mode": IMPORT_MODE}], ids=str)
 def test_a_restore_of_an_import_an_own_backup_or_another_names_backup_marks_nobody(
-    copies: MemoryBucket, tmp_path: Path, other: dict[str, Any]
+    copies: MemoryBucket, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, other: dict[str, Any]
 ) -> None:
     site, name = Site("new", copies, tmp_path), ran(copies, OWN, START_TIME)
+    switch_stream_off(copies)
+    plan = choose_from(copies, site)
     copies.put(
         f"{BACKUPS_PREFIX}{name}{MANIFEST_SUFFIX}",
         serialize_manifest(make_repository(copies).read_manifest(name)._replace(**other)),
     )
-    site.restored(name, START_TIME + 600)
-    assert marked(copies) == marked(site.first) == set()
-
-
-def test_a_damaged_manifest_of_the_source_is_no_evidence_that_it_has_stopped(copies: MemoryBucket, tmp_path: Path) -> None:
-    site, name = Site("new", copies, tmp_path), ran(copies, OWN, START_TIME)
-    copies.put(f"{BACKUPS_PREFIX}{name}{MANIFEST_SUFFIX}", b"{")
-    with pytest.raises(NoEvidence):
-        site.restored(name, START_TIME + 600)
+    finish_restore(site, name, plan._replace(manifest=plan.manifest._replace(**other)), "--clients-stay-here", monkeypatch)
     assert marked(copies) == marked(site.first) == set()
 
 
@@ -411,7 +308,7 @@ def test_a_cluster_that_has_reseeded_since_its_restore_can_still_keep_its_client
     copies: MemoryBucket, tmp_path: Path, typed: Callable[..., int]
 ) -> None:
     new = Site("new", copies, tmp_path)
-    new.restored(ran(copies, OWN, START_TIME + 5), START_TIME)
+    moved_marker.write_marker(make_repository(copies), "new", GUESSED_REHEARSAL)
     new.record.source, new.record.origin = "", GenerationOrigin(START_TIME + 9000, 0x20, parent=3)
     assert typed(new, *CONFIRM) == 0 and marked(copies) == {"c"}
 
