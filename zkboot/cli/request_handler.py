@@ -14,14 +14,15 @@ from collections.abc import Callable
 from contextlib import redirect_stdout
 from functools import partial
 
+from zkboot import files
 from zkboot.aws.s3_store import S3Store
 from zkboot.cli.command import Command, SsmDocument
 from zkboot.cli.command_support import format_error_line, load_command_settings
 from zkboot.errors import EXIT_DONE, UsageError, ZkbootError
-from zkboot.loop import cycle_log
 from zkboot.monitoring import metrics_collector
 from zkboot.monitoring.logs.journal import INFO_PRIORITY
 from zkboot.record import store as records
+from zkboot.remote import long_output
 from zkboot.remote.request import (
     QUESTION_PREFIX,
     RETRY_ADVICE,
@@ -33,8 +34,7 @@ from zkboot.remote.request import (
 )
 from zkboot.settings.keys import Settings
 from zkboot.text import escape_unprintable
-
-MAX_OUTPUT_BYTES = 23_000  # bytes of output; Run Command drops what follows the first 24,000
+from zkboot.zookeeper.data import node_state_file
 
 
 class ConfirmationNeeded(BaseException):
@@ -116,18 +116,32 @@ def handle_request(answer_options: Namespace, parse: Callable[[list[str]], Names
         options.before = request.before
     elif request.before:  # unlike --before, `end` includes the log tails that members uploaded at shutdown
         options.end = request.before
-    execute = partial(_execute_command, options)
+    read_only = document is SsmDocument.LOOK
+    execute = partial(_execute_and_fit_output, options, request, settings, read_only)
     try:
-        answer = (
-            execute()
-            if document is SsmDocument.LOOK
-            else execute_at_most_once(request, settings.node.run_dir, time.time(), execute)
-        )
+        answer = execute() if read_only else execute_at_most_once(request, settings.node.run_dir, time.time(), execute)
     except ZkbootError as error:
         answer = _answer_with_error(options, error)
     sys.stdout.write(answer.output)
     sys.stderr.write(answer.errors)
     return answer.exit_code
+
+
+def _execute_and_fit_output(options: Namespace, request: Request, settings: Settings, read_only: bool) -> CommandResult:
+    """Return a result that Run Command carries. The JSON of a command that must not be repeated is kept whole in a file."""
+    whole = _execute_command(options)
+    result = whole._replace(output=long_output.truncate_output(whole.output, options.json))
+    if not long_output.hides_incomplete_json(result):
+        return result
+    instance = (node_state_file.read_node_state(settings.node).get("me") or ["INSTANCE"])[0]
+    if not long_output.may_have_changed_something(result, request, read_only):
+        return long_output.fail_before_any_change(result, request, instance)
+    saved_path = f"{settings.node.run_dir}/requests/{request.id}.json"
+    try:
+        files.write_atomically(saved_path, whole.output)
+    except OSError:
+        saved_path = ""
+    return long_output.fail_after_command(result, instance, saved_path)
 
 
 def _execute_command(options: Namespace) -> CommandResult:
@@ -137,33 +151,15 @@ def _execute_command(options: Namespace) -> CommandResult:
         with redirect_stdout(operator):
             exit_code = int(options.definition(options))
     except ConfirmationNeeded as confirmation:
-        return CommandResult(
-            EXIT_DONE, _captured_output(options), f"{QUESTION_PREFIX}{json.dumps(confirmation.args[0]._asdict())}\n"
-        )
+        return CommandResult(EXIT_DONE, operator.getvalue(), f"{QUESTION_PREFIX}{json.dumps(confirmation.args[0]._asdict())}\n")
     except ZkbootError as error:
         return _answer_with_error(options, error)
     except BaseException:  # a signal or a bug: the operator still needs what was done until then
-        sys.stdout.write(_captured_output(options))
+        sys.stdout.write(long_output.truncate_output(operator.getvalue(), options.json))
         raise
-    return CommandResult(exit_code, _captured_output(options), "")
+    return CommandResult(exit_code, operator.getvalue(), "")
 
 
 def _answer_with_error(options: Namespace, error: ZkbootError) -> CommandResult:
     options.operator.log(format_error_line(error, as_json=False))
-    return CommandResult(error.exit_code, _captured_output(options), f"{format_error_line(error, options.json)}\n")
-
-
-def _captured_output(options: Namespace) -> str:
-    return truncate_output(options.operator.getvalue(), options.json)
-
-
-def truncate_output(output: str, as_json: bool) -> str:
-    """Keep only the first and the last lines if Run Command would cut the output off. The last lines have the result."""
-    encoded = output.encode(errors="replace")
-    if len(encoded) <= MAX_OUTPUT_BYTES:
-        return output
-    first = encoded[: encoded.rfind(b"\n", 0, MAX_OUTPUT_BYTES // 2) + 1]
-    last = encoded[-MAX_OUTPUT_BYTES // 2 :].partition(b"\n")[2]
-    note = "lines are left out here, because Run Command carries only 24,000 characters"
-    format_line = cycle_log.format_json_line if as_json else cycle_log.format_text_line
-    return f"{first.decode()}{format_line(time.time(), note, {})}\n{last.decode()}"
+    return CommandResult(error.exit_code, options.operator.getvalue(), f"{format_error_line(error, options.json)}\n")

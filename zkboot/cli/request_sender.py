@@ -18,7 +18,7 @@ from zkboot.errors import EXIT_DONE, EndedBySignal, UnknownFact, UsageError, Zkb
 from zkboot.loop import cycle_log
 from zkboot.record import store as records
 from zkboot.record.json_format import INTENT_COMMANDS
-from zkboot.remote import member_selection, rollout_wait, run_command
+from zkboot.remote import long_output, member_selection, rollout_wait, run_command
 from zkboot.remote.cluster_facts import add_launch_details, gather_facts_for_command
 from zkboot.remote.command_progress import ProgressReader
 from zkboot.remote.fact_types import ClusterFacts, GroupInstance
@@ -63,6 +63,7 @@ def run_command_on_member(options: Namespace, argv: list[str], member_execution:
         members = _select_candidate_members(options, settings, facts)[:MAX_MEMBERS_TRIED]
         caller = run_command.fetch_caller_arn(settings)
     generation = facts.record.generation if facts.record else 0
+    read_only = member_execution.document is SsmDocument.LOOK
 
     def run_on(member: GroupInstance, plan: str = "", before: str = "") -> MemberAnswer:
         if member.metrics and "Version" not in member.metrics:
@@ -80,12 +81,13 @@ def run_command_on_member(options: Namespace, argv: list[str], member_execution:
             log(sentence)
 
         answer = run_command.send_request_and_wait(settings, member_execution.document, member.id, request, on_wait)
-        _refuse_if_sessions_are_unknown(options, member.id, answer)
+        _refuse_if_flag_is_unknown(options, member.id, answer)
+        answer = _fail_if_json_is_incomplete(answer, request, member.id, read_only)
         return answer.exit_code, _print_answer(_drop_lines_already_shown(answer, progress_reader.shown_lines), rewrite)
 
     member = members[0]
     try:
-        member, (exit_code, question) = _try_members_in_order(members, run_on, member_execution.document is SsmDocument.LOOK, log)
+        member, (exit_code, question) = _try_members_in_order(members, run_on, read_only, log)
         if question and question.plan == restore_purpose.PURPOSE_QUESTION:
             argv.append(restore_purpose.ask_for_purpose(options, escape_unprintable(question.effect)))
             exit_code, question = run_on(member)
@@ -105,18 +107,26 @@ def run_command_on_member(options: Namespace, argv: list[str], member_execution:
         raise RequestUndeliverable(f"nothing was done, because {error}", manual_advice) from error
 
 
-def _refuse_if_sessions_are_unknown(options: Namespace, instance_id: str, answer: CommandResult) -> None:
-    """Replace an old member's error, after which an operator might leave the flags out.
+def _refuse_if_flag_is_unknown(options: Namespace, instance_id: str, answer: CommandResult) -> None:
+    """Replace the error of a member's parser, after which an operator might leave a flag out.
 
     This machine has parsed the same command line, so only an older parser refuses it.
     """
-    is_unparsed = answer.exit_code == UsageError.exit_code and "restore --help" in answer.errors
-    if is_unparsed and getattr(options, "session", None):
+    if answer.exit_code == UsageError.exit_code and f"see zkboot {options.command} --help" in answer.errors:
         raise MemberTooOld(
-            f"{instance_id} has a zkboot older than 0.20.0, which does not know --session: nothing was done",
-            "upgrade the members (docs/operations.md#upgrade), and run the command again. Do not just leave --session out: that"
-            " takes back everybody's writes in the subtree (docs/backup-and-recovery.md#move-a-subtree-back-in-time)",
+            f"{instance_id} has an older zkboot than this machine, and does not know one of the flags: nothing was done",
+            "upgrade the members (docs/operations.md#upgrade), and run the command again. Do not just leave a flag out, because"
+            " the command may then change more than you want",
         )
+
+
+def _fail_if_json_is_incomplete(answer: CommandResult, request: Request, instance_id: str, read_only: bool) -> CommandResult:
+    """A member of 0.20.0 leaves lines of JSON out without failing."""
+    if not long_output.hides_incomplete_json(answer):
+        return answer
+    if long_output.may_have_changed_something(answer, request, read_only):
+        return long_output.fail_after_command(answer, instance_id)
+    return long_output.fail_before_any_change(answer, request, instance_id)
 
 
 def _wait_for_new_stack(settings: Settings, facts: ClusterFacts, log: Callable[[str], None]) -> ClusterFacts:

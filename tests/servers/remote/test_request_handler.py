@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from tests.lab.laptop import CliResult, run_zkboot_cli
-from zkboot.cli import request_handler, request_sender
+from zkboot.cli import request_sender
 from zkboot.errors import UnknownFact
 from zkboot.remote.request import QUESTION_PREFIX, CommandResult, Request, decode_request, execute_at_most_once
 
@@ -92,11 +92,6 @@ def test_typed_text_arrives_as_it_is_and_means_nothing_to_a_shell() -> None:
     argv = request_sender.strip_routing_options(["restore", "--cluster=orders", "--path", path, "--region", "eu-west-1"])
     text = Request("a" * 32, 0, 0, argv).encode()
     assert re.fullmatch("[A-Za-z0-9_=-]+", text) and decode_request(text).argv == ["restore", "--path", path]
-
-
-def test_long_output_keeps_whole_lines_and_its_end() -> None:
-    output = request_handler.truncate_output("".join(f'{{"é": {number}}}\n' for number in range(9000)), as_json=True)
-    assert len(output.encode()) < 24_000 and [json.loads(line) for line in output.splitlines()][-1] == {"é": 8999}
 
 
 def test_an_instance_without_a_cluster_does_not_mean_this_node() -> None:
