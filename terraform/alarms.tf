@@ -40,7 +40,7 @@ locals {
         minutes    = 2
         meaning    = "zkboot has halted on a member because an operator must decide, ${local.or_no_metrics} First run `zkboot status --cluster ${var.cluster}`, which names the cause if zkboot has halted. See docs/alarms.md#halted"
       }
-      # Members of an older image do not send the following metrics.
+      # Members of an older image do not send the following metrics. They still serve during an upgrade, which must raise no alarm.
       new-generation = {
         metric     = "NewGeneration"
         statistic  = "Maximum"

@@ -10,7 +10,7 @@ from tests.lab.aws import open_aws_node
 from tests.tools.apps.lab import NAME, hosted
 from zkboot.aws.route53 import Route53MemberNames
 from zkboot.errors import UnknownFact
-from zkboot.remote.health_reasons import DNS_CONFLICT_SUFFIX
+from zkboot.policy.dns_ownership import SHARED_NAME_PAGE
 from zkboot.settings.keys import Dns
 
 MEMBERS = {1: "10.0.1.4", 2: "10.0.2.4", 3: "10.0.3.4"}
@@ -97,7 +97,7 @@ def test_an_alias_that_is_changed_as_the_error_advises_is_taken_over(zone: Zone)
     zone.change("CREATE", ALIAS)
     with pytest.raises(UnknownFact, match="change them to simple records with a member's address") as raised:
         zone.update(MEMBERS)
-    assert str(raised.value).endswith(DNS_CONFLICT_SUFFIX), "the CLI of 0.17.0 advises by this end"
+    assert str(raised.value).endswith(f"; see {SHARED_NAME_PAGE}")
     zone.change("UPSERT", record("zk", MEMBERS[2]))
     zone.update(MEMBERS)
     assert zone.leads_to(MEMBERS)

@@ -51,18 +51,14 @@ class MemberHeaps(HeapsApi):
         stream = f"{comparison.member}/{METRICS_STREAM}"
         events = LogGroup(settings.aws, settings.aws.log_group).read_events(since_ms, None, stream)
         lines = (event.message for event in events if event.stream == stream)
-        heaps = [heap for line in lines if (heap := parse_heap_bytes(line, comparison.used_bytes))]
+        heaps = [heap for line in lines if (heap := parse_heap_bytes(line))]
         if not heaps:
             raise UnknownFact(f"{comparison.member} has sent no metrics of its heap lately")
         return min(heaps)
 
 
-def parse_heap_bytes(metrics_line: str, used_bytes: float) -> float | None:
-    """Return the heap that a line of a member's metrics shows, or None if it shows none.
-
-    Images up to 0.17.0 send only the used share of their configured heap. Together with `used_bytes`, that gives its size.
-    """
+def parse_heap_bytes(metrics_line: str) -> float | None:
+    """Return the heap that a line of a member's metrics shows, or None if it shows none."""
     with suppress(ValueError, TypeError, KeyError, ArithmeticError):  # any program on the instance can write metrics
-        metrics = json.loads(metrics_line)
-        return float(metrics[HEAP_FIELD] if HEAP_FIELD in metrics else 100 * used_bytes / metrics["HeapUsed"])
+        return float(json.loads(metrics_line)[HEAP_FIELD])
     return None

@@ -38,13 +38,12 @@ _ARGUMENT_REGEX = (
 ZKBOOT_COMMAND_PATTERN = re.compile(
     rf"(?P<sudo>sudo )?\bzkboot (?P<name>{'|'.join((*COMMANDS_RUN_ON_MEMBER, *COMMANDS_RUN_LOCALLY, 'clusters'))})\b(?! in )"
     rf"(?P<arguments>(?: (?:{_ARGUMENT_REGEX}))*)"
-    r"(?=` on (?P<on>i-[0-9a-f]+)|` (?P<where>t?here)\b|)"
+    r"(?=` on (?P<on>i-[0-9a-f]+)|` (?P<here>here)\b|)"
 )
 # The rest of the line is a message of the matched instance.
 QUOTED_INSTANCE_PATTERN = re.compile(
     r"(?:^|[;:] )(i-[0-9a-f]+)(?: cannot join| does not serve| serves, but zkboot on it is blocked)?: "
 )
-INSTANCE_ID_PATTERN = re.compile(r"\bi-[0-9a-f]+\b")
 AWS_COMMAND_PATTERN = re.compile(r"\baws (?:ec2|autoscaling|ssm|s3api) [a-z-]+(?![a-z-]| --region)")
 JSON_MESSAGE_KEYS = ("message", "error", "next_step")  # the other keys hold data, which must not be rewritten
 
@@ -145,12 +144,9 @@ class HintRewriter(NamedTuple):
 
 def _find_target_instance(command: re.Match[str], origin_instance: str) -> str:
     """Return the instance on which a message wants this command to run, or "" for any instance."""
-    preceding_text = command.string[: command.start()].rpartition("\n")[2]
-    if command["where"] == "there":  # members up to 0.10.0 say this of the instance that they have just named
-        return "".join(INSTANCE_ID_PATTERN.findall(preceding_text)[-1:])
     if command["on"]:
         return command["on"]
-    if not command["where"] and command["name"] != "plan":
+    if not command["here"] and command["name"] != "plan":
         return ""
     return origin_instance or "".join(_instances_quoted_before(command)[-1:])
 

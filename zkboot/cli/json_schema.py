@@ -1,6 +1,6 @@
 """The keys of `status --json` and `plan --json`. docs/json.schema.json promises these keys, with their types.
 
-A field is printed only if it is listed here. A key stays for ever: if its field gets another name, write KEY=FIELD.
+A field is printed only if it is listed here. A key keeps its name: if its field gets another name, write KEY=FIELD.
 """
 
 from collections.abc import Mapping
@@ -16,7 +16,7 @@ JSON_KEYS_BY_TYPE: Mapping[type, str] = {
     Status: "tolerance decision=cycle.decision servers refused_connections pause tls next stream drill_failure dns_failure"
     " silence_failure warnings observation=cycle.observation",
     model.Unknown: "unknown=why",
-    model.Decision: "row row_name=name action reason choices change aside back_up conditions noted=conditions",
+    model.Decision: "row row_name=name action reason choices change aside back_up conditions",
     model.Reconfiguration: "joining leaving version",
     model.Server: "id address role client_port quorum_port election_port",
     ServerStats: "version behind connections uptime refused mismatches stalls counters_unknown",
@@ -25,7 +25,7 @@ JSON_KEYS_BY_TYPE: Mapping[type, str] = {
     UpcomingTasks: "backup drill audit",
     StreamStatus: "age gap",
     model.Observation: "me limits cluster terminating record reports group witnesses backup disk server quorum foreign date"
-    " condition_ages restarts comparison bucket taken=terminating held=condition_ages",
+    " condition_ages restarts comparison bucket",
     model.ConditionAge: "seconds since",
     model.LocalNode: "instance_id address zone scope",
     model.ClusterScope: "account region vpc group",

@@ -24,7 +24,7 @@ from zkboot.remote.command_progress import ProgressReader
 from zkboot.remote.fact_types import ClusterFacts, GroupInstance
 from zkboot.remote.instance_problems import find_instance_problems
 from zkboot.remote.request import QUESTION_PREFIX, REQUEST_TTL_SECONDS, CommandResult, ConfirmationQuestion, Request
-from zkboot.remote.run_command import IMAGE_TOO_OLD_MESSAGE, RequestUndeliverable
+from zkboot.remote.run_command import RequestUndeliverable
 from zkboot.settings.keys import Settings
 from zkboot.text import escape_unprintable, quote_for_shell
 
@@ -66,8 +66,6 @@ def run_command_on_member(options: Namespace, argv: list[str], member_execution:
     read_only = member_execution.document is SsmDocument.LOOK
 
     def run_on(member: GroupInstance, plan: str = "", before: str = "") -> MemberAnswer:
-        if member.metrics and "Version" not in member.metrics:
-            raise RequestUndeliverable(IMAGE_TOO_OLD_MESSAGE.format(member.id))
         now = time.time() + clock_skew
         rewrite = partial(hints.rewrite_output, origin_instance=member.id)
         request = Request(uuid4().hex, int(now) + REQUEST_TTL_SECONDS, generation, argv, plan, before, caller)

@@ -7,7 +7,7 @@ SECONDS_PER_DAY = 86400
 
 
 def read_age_days(now: float) -> float | None:
-    """Return the image's age in days, or None if the age is unknown, as on images up to 0.8.0. `now` is in seconds since 1970."""
+    """Return the image's age in days, or None if the age is unknown, as on an adopted machine. `now` is in seconds since 1970."""
     try:
         lines = (files.read_text(IMAGE_INFO_PATH) or "").splitlines()
         (built_at,) = (int(line.removeprefix("BUILT=")) for line in lines if line.startswith("BUILT="))

@@ -103,7 +103,7 @@ def describe_too_small_heap(heap: HeapComparison | None) -> str:
 def heap_is_known_to_suffice(comparison: CanaryComparison) -> bool:
     """Whether the canary has as much heap as a full member, or enough for every member.
 
-    A member of 0.17.0 or older seems to have less heap when its use has just fallen, so only a full member's heap counts.
+    A member's heap is read only while its znodes and watches would fill the canary's heap.
     """
     heap = comparison.heap
     if heap is None:

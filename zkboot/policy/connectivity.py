@@ -90,7 +90,10 @@ def list_voters_without_report(view: ClusterView) -> list[str]:
 
 
 def _collect_reported_ports(view: ClusterView) -> dict[str, Mapping[str, Sequence[int]]]:
-    """Return what each serving voter has reported. A voter with an older zkboot probes nothing, and is left out."""
+    """Return what each serving voter has reported.
+
+    A voter with 0.11.0 or older probes nothing, and is left out. Otherwise no new member could join during an upgrade.
+    """
     reports = (view.reports.get(view.instance_id_of(voter) or "") for voter in view.serving_voters)
     return {report.instance_id: report.closed_ports for report in reports if report and report.closed_ports is not None}
 

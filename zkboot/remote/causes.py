@@ -5,14 +5,11 @@ No decision depends on the result. A message in which no pattern is found stays 
 
 import re
 
-# These parts change while the cause stays the same. Images up to 0.11.0 print a Python object with its address.
-NOISE_PATTERN = re.compile(
-    r"^(\S+Z |zkboot: )?(waiting: )?(no quorum seen, and )?| \(for \d+ s\)$|<[^<>]* at 0x[0-9a-f]+>[,:]? ?"
-)
+# These parts change while the cause stays the same.
+NOISE_PATTERN = re.compile(r"^(\S+Z |zkboot: )?(waiting: )?(no quorum seen, and )?| \(for \d+ s\)$")
 AWS_CALL_REGEX = r"(?P<action>\b(?P<service>[a-z0-9]+):[A-Z]\w+) on (?P<resource>[^;]+?): "
 CAUSE_BY_PATTERN = {
-    # Images up to 0.14.0 blame the instance role for an explicit deny. Their advice is left out.
-    AWS_CALL_REGEX + r"[^;]*(?P<deny>an explicit deny( in an? [\w -]+)?)[^;]*(?P<advice>; no permission overrides[^;)]+|)": (
+    AWS_CALL_REGEX + r"[^;]*(?P<deny>an explicit deny( in an? [\w -]+)?)[^;]*(?P<advice>; no permission overrides[^;)]+)": (
         "{deny} refuses {action} ({resource}){advice}"
     ),
     AWS_CALL_REGEX + r"[^;]*; the instance role needs the permission (?P<permissions>[^;)]+?)(: |[;)]|$)": (

@@ -306,13 +306,10 @@ def _find_blocked_launches(facts: ClusterFacts, since: float) -> Iterator[Zkboot
 
 
 def _is_in_crash_loop(member: GroupInstance) -> bool:
-    """Whether the server of an instance with the newest launch template exits soon after each start. That ends a wait at once.
-
-    Images up to 0.10.0 give no detail, and do not report a crash loop in the cycle of a start. So their earlier metrics count
-    too.
-    """
-    relevant_reasons = [*(reason for reason in member.reasons if not reason.detail), *member.reasons[-1:]]
-    return not member.outdated and not member.serves and any(reason.code == ReasonCode.CRASH_LOOP for reason in relevant_reasons)
+    """Whether the server of an instance with the newest launch template exits soon after each start. That ends a wait at once."""
+    return (
+        not member.outdated and not member.serves and any(reason.code == ReasonCode.CRASH_LOOP for reason in member.reasons[-1:])
+    )
 
 
 def _find_failed_launches(

@@ -82,7 +82,7 @@ class GroupInstance(NamedTuple):
 
     @property
     def may_vote(self) -> bool:
-        """Whether the member is not known to be an observer or a spare. Images up to 0.11.0 do not send their role."""
+        """Whether the member is not known to be an observer or a spare."""
         return not self.observer and self.metrics.get("Role") != Role.OBSERVER
 
 

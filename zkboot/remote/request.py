@@ -21,7 +21,7 @@ from zkboot.text import escape_unprintable
 REQUEST_TTL_SECONDS = 120
 QUESTION_PREFIX = "zkboot asks: "  # begins the last line on standard error, if the member has a question
 RETRY_ADVICE = "run the command again"
-UNREADABLE_REQUEST_MESSAGE = "the request cannot be read"
+TOO_LATE_WORDS = "s too late"  # the sender recognizes the refusal of an expired request by them
 STARTED_MARKER = b"begun\n"  # begins the file of a request; the result is appended
 
 
@@ -52,12 +52,8 @@ class Request(NamedTuple):
         return f"{'confirmed' if self.plan else 'requested'}: zkboot {escape_unprintable(shlex.join(self.argv))}"
 
     def encode(self) -> str:
-        """Return the request as text without any character that is special to a shell.
-
-        An empty `caller` is left out, because images up to 0.9.0 refuse that key.
-        """
-        fields = {key: value for key, value in self._asdict().items() if value or key != "caller"}
-        return base64.urlsafe_b64encode(json.dumps(fields).encode()).decode()
+        """Return the request as text without any character that is special to a shell."""
+        return base64.urlsafe_b64encode(json.dumps(self._asdict()).encode()).decode()
 
 
 def decode_request(text: str) -> Request:
@@ -68,7 +64,7 @@ def decode_request(text: str) -> Request:
     except (ValueError, TypeError):
         is_well_typed = False
     if not is_well_typed or not re.fullmatch("[0-9a-f]{32}", request.id):
-        raise UsageError(UNREADABLE_REQUEST_MESSAGE, "send it with `zkboot COMMAND --cluster NAME`, of the image's version")
+        raise UsageError("the request cannot be read", "send it with `zkboot COMMAND --cluster NAME`, of the image's version")
     return request
 
 
@@ -84,7 +80,7 @@ def execute_at_most_once(request: Request, run_dir: str, now: float, execute: Ca
                 return _parse_stored_result(stored)
             if now > request.expires:
                 raise ZkbootError(
-                    f"nothing was done, because the request arrived {now - request.expires:.0f} s too late", RETRY_ADVICE
+                    f"nothing was done, because the request arrived {now - request.expires:.0f} {TOO_LATE_WORDS}", RETRY_ADVICE
                 )
             request_file.write(STARTED_MARKER)
         answer = execute()

@@ -20,9 +20,8 @@ from zkboot.aws.session import (
     is_transient,
     translate_aws_errors,
 )
-from zkboot.errors import EXIT_DONE, EXIT_HALTED, EXIT_USAGE, UnknownFact, ZkbootError, remaining_work_on_signal
-from zkboot.remote import health_reasons
-from zkboot.remote.request import REQUEST_TTL_SECONDS, UNREADABLE_REQUEST_MESSAGE, CommandResult, Request
+from zkboot.errors import EXIT_DONE, EXIT_HALTED, UnknownFact, ZkbootError, remaining_work_on_signal
+from zkboot.remote.request import REQUEST_TTL_SECONDS, TOO_LATE_WORDS, CommandResult, Request
 from zkboot.settings.keys import Settings
 
 DELIVERY_TIMEOUT_SECONDS = 60  # the agent must begin the command within this time
@@ -37,7 +36,6 @@ SEND_WITHOUT_RETRY_CONFIG = Config(read_timeout=20.0, retries={"mode": "standard
 SINGLE_ATTEMPT_CONFIG = Config(retries={"mode": "standard", "total_max_attempts": 1})
 AGENT_ERROR_TRAILER = "failed to run commands: exit status"  # the agent adds this to the errors
 UNFINISHED_STATUSES = ("InProgress", "Pending", "Delayed", "Cancelling")
-IMAGE_TOO_OLD_MESSAGE = "the image of {} is too old to take commands from here"
 
 
 class RequestUndeliverable(ZkbootError):
@@ -69,20 +67,14 @@ def send_request_and_wait(
     with remaining_work_on_signal(f"the command may go on at {instance}: {advice}"):
         try:
             answer = _wait_for_result(agent, agent.send_request(document_kind, request), document_kind == "look", request, log)
-            if answer.exit_code != EXIT_DONE and health_reasons.is_duplicate_request_error(
-                answer.errors, agent.copies_possibly_sent
-            ):
+            # A member that has rebooted knows nothing of the first copy, and refuses the second one as late.
+            if answer.exit_code != EXIT_DONE and agent.copies_possibly_sent > 1 and TOO_LATE_WORDS in answer.errors:
                 raise UnknownFact("the request was sent twice, and the first copy's answer is lost")
         except (RequestUndeliverable, UnknownFact) as error:
             if not agent.copies_possibly_sent:
                 raise
             first_step = f"{error.next_step}; then " if isinstance(error, UnknownFact) and error.is_permanent else ""
             raise UnknownFact(f"the outcome on {instance} is unknown: {error.problem}", first_step + advice) from error
-    if health_reasons.is_remote_command_unsupported(answer.errors):
-        raise RequestUndeliverable(IMAGE_TOO_OLD_MESSAGE.format(instance))
-    # Nothing was done.
-    if request.caller and answer.exit_code == EXIT_USAGE and answer.errors.startswith(f"zkboot: {UNREADABLE_REQUEST_MESSAGE}"):
-        return send_request_and_wait(settings, document_kind, instance, request._replace(caller=""), log)
     return answer
 
 

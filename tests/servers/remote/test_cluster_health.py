@@ -10,6 +10,7 @@ from zkboot.cli import remote_status_output
 from zkboot.cli.command_hints import HintRewriter
 from zkboot.errors import UnknownFact, UsageError, ZkbootError
 from zkboot.model import GenerationState, Report, ReportedState, RollingRestart
+from zkboot.policy.dns_ownership import SHARED_NAME_PAGE
 from zkboot.remote import cluster_health, health_reasons, member_selection, rollout_wait
 from zkboot.remote.fact_types import ClusterFacts, GroupInstance, InstanceRefresh, ScalingActivity, SuspendedProcess
 
@@ -41,9 +42,6 @@ WELL, OLD = cluster(), cluster(outdated=True)
 REFRESHING = OLD._replace(refreshes=(InstanceRefresh("InProgress", 33, "", 900),))
 WORSE = {"Reason": "any words", "Code": "bad_canary", "Detail": "its tree differs"}
 CRASHES = {"Reason": "any words", "Code": "crash_loop"}
-# Images up to 0.8.0 have no codes.
-OLD_WORSE = {"Reason": "waiting: server 4 is the first, and not as good as the others: its tree differs. It stays out"}
-OLD_CRASHES = {"Reason": "waiting: the server has ended soon after each of its last 5 starts"}
 CROWDED = cluster(LEADS | {"ZoneMajority": 1}, FOLLOWS, FOLLOWS)
 LEAVING = cluster(lifecycle="Terminating")._replace(desired=2)
 NO_CAPACITY = ScalingActivity("Launching a new EC2 instance", "Failed", "no capacity", 900)
@@ -126,16 +124,19 @@ CASES = {
     ),
     "a bad canary": (new({}, WORSE, WORSE, WORSE), "degraded", "launching", "i-3 is bad, so no member is replaced: its tree"),
     "spoilt comparisons": (new(WORSE, {}, WORSE, WORSE), "degraded", "launching", ""),
-    "a server that does not start": (new(CRASHES, {}), "degraded", "launching", "i-3 ends soon after each start"),
+    "a server that does not start": (new({}, CRASHES), "degraded", "launching", "i-3 ends soon after each start"),
     "a server that says why it does not start": (
         new(CRASHES | {"Detail": "Invalid config"}),
         "degraded",
         "launching",
         "i-3 cannot join: Invalid config",
     ),
-    "a bad canary of an old image": (new(*[OLD_WORSE] * 3), "degraded", "launching", "is replaced: its tree differs; "),
-    "an old image's server does not start": (new(OLD_CRASHES), "degraded", "launching", "i-3 ends soon after each start"),
-    "only the code counts": (new(OLD_CRASHES | {"Code": ""}, {"Code": "of_a_later_version"}), "degraded", "launching", ""),
+    "only the code counts": (
+        new({"Code": "of_a_later_version", "Reason": "waiting: the server has ended soon after each of its last 5 starts"}),
+        "degraded",
+        "launching",
+        "",
+    ),
     "the canary of the apply before": (new(WORSE, WORSE, WORSE, outdated=True), "degraded", "launching", ""),
     "abandoned": (launching("Cancelled", 990), "degraded", "launching", "did not come into service: the reason"),
     "refused long ago": (launching("Failed", 100)._replace(desired=4), "degraded", "launching", ""),
@@ -248,16 +249,8 @@ def test_a_wait_gives_up_only_after_minutes_of_refused_launches(monkeypatch: pyt
 CHOICES = ["`zkboot reseed` on i-2 continues (a; b)", "`zkboot adopt` here adopts"]
 
 
-@pytest.mark.parametrize(
-    "fields",
-    [
-        {"Reason": "halted: the cause", "Code": "", "Choices": CHOICES},
-        {"Reason": f"halted: the cause, and an operator must choose: {'; '.join(CHOICES)}", "Code": "", "Choices": CHOICES},
-        {"Reason": f"halted: the cause. An operator must choose: {'; '.join(CHOICES)}"},
-    ],
-    ids=["", "0.13.0", "0.8.0"],
-)
-def test_a_halt_is_a_list_of_commands_for_this_machine(fields: dict[str, Any]) -> None:
+def test_a_halt_is_a_list_of_commands_for_this_machine() -> None:
+    fields = {"Reason": "halted: the cause", "Code": "", "Choices": CHOICES}
     shown = remote_status_output.format_status_text(cluster({}, ALONE, HALTS | fields), HintRewriter("orders"))
     assert "halted: the cause; an operator must choose:\n" in shown and shown.count("`zkboot reseed") == 1
     assert "\n  - `zkboot reseed --cluster orders --instance i-2` on i-2 continues (a; b)\n" in shown
@@ -329,13 +322,15 @@ def test_the_list_of_clusters_knows_lost_acls_from_the_metric_alone() -> None:
 
 def test_foreign_dns_records_get_no_advice_on_routes_and_permissions() -> None:
     advice = "see docs/rehearsals-and-moves.md#two-clusters-have-one-dns-name"
-    (blocker,) = cluster_health.find_rollout_blockers(cluster(NAMELESS | {"DnsError": f"not ours; {advice}"}, FOLLOWS, FOLLOWS))
+    (blocker,) = cluster_health.find_rollout_blockers(
+        cluster(NAMELESS | {"DnsError": f"not ours; {advice}", "DnsConflict": True}, FOLLOWS, FOLLOWS)
+    )
     assert (blocker.problem, blocker.next_step) == ("the leader cannot update the DNS records: not ours", advice)
 
 
 @pytest.mark.parametrize(
     ("is_conflict", "error", "advice"),
-    [(True, "not ours", "see docs/"), (False, f"denied{health_reasons.DNS_CONFLICT_SUFFIX}", "give the subnets a way")],
+    [(True, "not ours", "see docs/"), (False, f"denied; see {SHARED_NAME_PAGE}", "give the subnets a way")],
 )
 def test_the_words_of_a_present_leader_do_not_choose_the_advice_on_dns(is_conflict: bool, error: str, advice: str) -> None:
     leader = NAMELESS | {"DnsError": error, "DnsConflict": is_conflict}

@@ -1,6 +1,5 @@
 """Whatever SSM and its agent do, the outcome of a request is the member's answer, or unknown. SSM answers as its guide says."""
 
-import base64
 import json
 import threading
 from collections.abc import Callable, Iterator
@@ -31,7 +30,6 @@ class Ssm(HTTPServer):
     sends: list[str]  # what happens to each SendCommand: LOST, TAKEN or an error code; later ones are taken
     state: Callable[[str], dict[str, Any]]  # by the level of the document
     sent: list[str]
-    request: bytes  # the last one
 
     def run(self, level: str = "rescue") -> CommandResult:
         settings = Settings("orders", Aws("", region="eu-west-1", endpoint_url=f"http://127.0.0.1:{self.server_port}"))
@@ -51,7 +49,6 @@ class Handler(BaseHTTPRequestHandler):
             status = 400 if "__type" in told else 200
         else:
             self.server.sent.append(level := asked["DocumentName"].rpartition("-")[2])
-            self.server.request = base64.urlsafe_b64decode(asked["Parameters"]["request"][0])
             happens = self.server.sends.pop(0) if self.server.sends else TAKEN
             if happens == LOST:
                 return
@@ -79,14 +76,10 @@ def ssm(monkeypatch: pytest.MonkeyPatch) -> Iterator[Ssm]:
         server.shutdown()
 
 
-OLD_IMAGE = "zkboot: nothing was done, because "
-
-
 @pytest.mark.parametrize(
     ("sends", "state"),
     [
-        pytest.param([LOST], ended(1, f"{OLD_IMAGE}this request has arrived before\n"), id="a second copy at an old image"),
-        pytest.param([LOST], ended(1, f"{OLD_IMAGE}the request arrived 3 s too late\n"), id="a late copy at an old image"),
+        pytest.param([LOST], ended(1, "zkboot: nothing was done, because the request arrived 3 s too late\n"), id="a late copy"),
         pytest.param([LOST] * 3, RUNS, id="all answers are lost"),
         pytest.param([LOST, "InvalidInstanceId"], RUNS, id="the agent ends after the first copy"),
         pytest.param([], ended(1), id="the agent's worker crashes"),
@@ -135,19 +128,6 @@ def test_a_long_command_is_waited_for_while_its_agent_answers(ssm: Ssm) -> None:
     ssm.sends = ["ThrottlingException", LOST]
     ssm.state = lambda level: ended(0) if level == "look" else RUNS if ssm.sent.count("look") < 5 else ended(0, output="done")
     assert ssm.run() == (0, "done", "")
-
-
-def test_a_released_image_gets_the_request_without_the_caller(ssm: Ssm) -> None:
-    refusal = ended(2, "zkboot: the request cannot be read; send it with `zkboot COMMAND --cluster NAME`\n")
-    known = {"id", "expires", "generation", "argv", "plan", "before"}
-    ssm.state = lambda level: ended(0, output="done") if json.loads(ssm.request).keys() == known else refusal
-    assert ssm.run() == (0, "done", "")
-
-
-def test_an_image_that_takes_no_requests_is_named_as_too_old(ssm: Ssm) -> None:
-    ssm.state = lambda level: ended(2, "zkboot: there is no command answer\n")
-    with pytest.raises(RequestUndeliverable, match="the image of i-1 is too old"):
-        ssm.run()
 
 
 def test_a_refusal_of_the_only_copy_has_done_nothing(ssm: Ssm) -> None:

@@ -19,7 +19,7 @@ from tests.lab.programs import require_program, run_program
 from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, assert_no_write_lost, newest_machine, wait_for_log_line
 from tests.lab.settings import LONG_TIMEOUTS, deep_merge
 
-WITHOUT_HEAP_FIELD = "093a4556"  # 0.17.0, whose metrics have only the used share of the heap
+WITHOUT_HEAP_FIELD = "093a4556"  # 0.17.0, whose metrics lack the size of the heap
 FORMER_RELEASE = "7bee9b46"  # 0.19.1
 WATCHES = 110_000  # an estimated 31.5 MiB
 TOO_SMALL, ENOUGH, LARGE = "48m", "64m", "128m"
@@ -103,7 +103,7 @@ def test_a_too_small_heap_replaces_no_member_and_is_rolled_back() -> None:
 @pytest.mark.long
 def test_members_of_an_older_release_are_protected_and_an_operator_can_go_on(tmp_path: Path) -> None:
     require_program("aws")
-    with watched_ensemble(LARGE, unpack_former_node(WITHOUT_HEAP_FIELD, tmp_path)) as zk:
+    with watched_ensemble(LARGE, unpack_former_node(FORMER_RELEASE, tmp_path)) as zk:
         assert_held(zk, canary := launch_canary(zk, TOO_SMALL))
         (command,) = (
             line for line in code_lines(read_section(CHECKOUT / "docs/operations.md", "a-smaller-heap")) if "CONTINUE" in line

@@ -1,4 +1,4 @@
-"""The output of --json is what docs/json.schema.json says, and has all that 0.7.0 printed."""
+"""The output of --json is what docs/json.schema.json says, and has all that 0.7.0 printed, apart from three doubled keys."""
 
 import json
 import os

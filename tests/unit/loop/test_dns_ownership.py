@@ -13,8 +13,7 @@ from zkboot.backup import moved_marker
 from zkboot.errors import UnknownFact
 from zkboot.loop import housekeeping_tasks
 from zkboot.model import ClusterIdentity
-from zkboot.policy.dns_ownership import AddressHolder
-from zkboot.remote.health_reasons import DNS_CONFLICT_SUFFIX
+from zkboot.policy.dns_ownership import SHARED_NAME_PAGE, AddressHolder
 from zkboot.world import ForeignDnsRecords, IncompleteSearch, World
 
 MEMBER, FORMER_MEMBER, STRANGER = "10.0.0.1", "10.0.0.2", "10.1.0.1"
@@ -165,7 +164,7 @@ def test_disputed_records_are_a_conflict_also_for_the_cli_of_0_17_0(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, holders: list[AddressHolder] | None
 ) -> None:
     leader = Leader(tmp_path, monkeypatch)
-    assert leader.update(STRANGERS, holders).endswith(DNS_CONFLICT_SUFFIX)
+    assert leader.update(STRANGERS, holders).endswith(f"; see {SHARED_NAME_PAGE}")
     assert leader.node_state.fields["dns_conflict"]
 
 

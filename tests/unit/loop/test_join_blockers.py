@@ -88,7 +88,7 @@ def test_a_member_in_service_that_is_blocked_is_named_but_ends_no_wait() -> None
 @pytest.mark.parametrize(
     ("said", "speaker"),
     [
-        ("healthy: server 1 leads; i-b is the first with a new image or setting: type `zkboot status` there to see why", "i-a"),
+        ("healthy: server 1 leads; i-b is the first with a new image or setting: type `zkboot status` on i-b to see why", "i-a"),
         ("waiting: 2 launching; i-a: all is well; i-b cannot join: run zkboot plan --why", ""),
     ],
 )

@@ -36,11 +36,10 @@ def test_no_other_heap_holds_the_canary(own: int, used: int, member: float | Unk
     assert defect(own, used, member) == ""
 
 
-def test_the_heap_of_an_older_image_follows_from_its_used_share() -> None:
-    assert parse_heap_bytes(json.dumps({"HeapUsed": 25.0}), 100 * MIB) == 400 * MIB
-    assert parse_heap_bytes(json.dumps({"HeapUsed": 25.0, "HeapBytes": 512 * MIB}), 100 * MIB) == 512 * MIB
+def test_a_members_metrics_show_its_heap() -> None:
+    assert parse_heap_bytes(json.dumps({"HeapUsed": 25.0, "HeapBytes": 512 * MIB})) == 512 * MIB
 
 
-@pytest.mark.parametrize("line", ["", "[]", "7", "{}", '{"HeapUsed": 0}', '{"HeapUsed": "full"}', '{"HeapBytes": null}'])
+@pytest.mark.parametrize("line", ["", "[]", "7", "{}", '{"HeapUsed": 25.0}', '{"HeapBytes": "full"}', '{"HeapBytes": null}'])
 def test_other_lines_show_no_heap(line: str) -> None:
-    assert parse_heap_bytes(line, 100 * MIB) is None
+    assert parse_heap_bytes(line) is None

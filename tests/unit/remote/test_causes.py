@@ -47,8 +47,6 @@ def test_an_explicit_deny_is_not_blamed_on_a_missing_permission(policy, action, 
     assert ("encryption" in error.next_step) == (action == "s3:PutObject")
     cause = f"an explicit deny in {policy.partition(':')[0]} refuses {action} (s3://bucket/key)"
     assert {summarize_cause(message.format(error)) for message in MESSAGES} == {f"{cause}; {error.next_step}"}
-    of_an_older_member = f"{error.problem}; the instance role needs the permission {action}"
-    assert summarize_cause(of_an_older_member) == cause
 
 
 @pytest.mark.parametrize("is_operator", [False, True])

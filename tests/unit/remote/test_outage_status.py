@@ -21,7 +21,7 @@ from zkboot.loop.pause import Pause
 from zkboot.model import GenerationState, Report, ReportedState
 from zkboot.monitoring import metrics_collector
 from zkboot.policy.table import ROWS
-from zkboot.remote import cluster_facts, member_selection, recovery_facts, rollout_wait
+from zkboot.remote import cluster_facts, cluster_health, member_selection, recovery_facts, rollout_wait
 from zkboot.remote.fact_types import ClusterFacts, GroupInstance, SuspendedProcess
 from zkboot.settings.keys import Aws, Node, Settings
 
@@ -252,7 +252,10 @@ REBOOT = "reboot i-1, i-2 once: `aws ec2 reboot-instances --instance-ids i-1 i-2
 
 @pytest.mark.parametrize(
     "survivor",
-    [{"Reason": f"waiting: the cause; next step: {REBOOT}", "Choices": [REBOOT], "HealsByItself": False}, {"Reason": OLD_ADVICE}],
+    [
+        {"Version": "0.13.0", "Reason": f"waiting: the cause; next step: {REBOOT}", "Choices": [REBOOT]},
+        {"Version": "0.12.0", "Reason": OLD_ADVICE},
+    ],
     ids=["0.13.0", "0.12.0"],
 )
 def test_the_step_of_an_older_member_is_never_repeated(survivor: dict[str, Any]) -> None:
@@ -260,7 +263,38 @@ def test_the_step_of_an_older_member_is_never_repeated(survivor: dict[str, Any])
     cut_off = gather({5: LEADS}, {5: FOLLOWS}, {65: ALONE, 10: ALONE | survivor})
     for shown in (format_status_text, rollout_wait.describe_what_remains):
         assert shown(down).count("next step: ") == 1 and "next step: see docs/dead-hosts.md" in shown(down)
-        assert all("the cause" in text and "aws ec2" not in text for text in (shown(down), shown(cut_off)))
+        assert all("is not healthy" in text and "aws ec2" not in text for text in (shown(down), shown(cut_off)))
+
+
+# What a member that serves has sent with each of its faults, in the words and fields of its release.
+FAULTS_OF_OLD_MEMBERS = [
+    ("0.7.0", {"Decision": "halt", "Halted": 1}),
+    ("0.7.0", {"Decision": "wait", "Quorum": 0}),
+    ("0.8.0", {"Decision": "wait", "Reason": "waiting: the server has ended soon after each of its last 5 starts"}),
+    ("0.8.0", {"Decision": "wait", "Reason": "waiting: it is unknown what the record says", "RecordUnknown": True}),
+    ("0.8.0", {"Decision": "halt", "Halted": 1, "Reason": "halted: the cause. An operator must choose: `zkboot create`"}),
+    ("0.10.0", {"Decision": "wait", "Reason": "waiting: access is denied", "Code": "", "RecordUnknown": False}),
+    ("0.13.0", {"Decision": "wait", "Reason": "waiting: access is denied", "Code": "blocked", "Detail": "access is denied"}),
+    ("0.17.0", {"Decision": "wait", "Reason": "waiting: its tree differs", "Code": "other_tree"}),
+    ("0.19.1", {"Decision": "wait", "Reason": "waiting: access is denied", "Code": "blocked", "Detail": "access is denied"}),
+]
+
+
+@pytest.mark.parametrize(("version", "fault"), FAULTS_OF_OLD_MEMBERS, ids=lambda value: value if isinstance(value, str) else "")
+def test_an_old_member_is_healthy_only_without_a_fault(version: str, fault: dict[str, Any]) -> None:
+    well = FOLLOWS | {"Instance": "i-3"} | ({} if version == "0.7.0" else {"Version": version})
+    facts = gather({5: LEADS}, {5: FOLLOWS}, {65: well, 5: well | fault})
+    assert cluster_health.assess_cluster_health(facts).exit_code != 0 and cluster_health.list_unmet_wait_conditions(facts)
+    assert "i-3" in format_status_text(facts) and "healthy:" not in format_status_text(facts)
+    healed = gather({5: LEADS}, {5: FOLLOWS}, {125: well | fault, 65: well, 5: well})
+    assert cluster_health.assess_cluster_health(healed) == "healthy" and not cluster_health.list_unmet_wait_conditions(healed)
+
+
+def test_an_old_member_is_not_healthy_between_two_crashes() -> None:
+    version, crash = FAULTS_OF_OLD_MEMBERS[2]
+    old = {"Version": version, "Instance": "i-3"}
+    text = format_status_text(gather({5: LEADS}, {5: FOLLOWS}, {65: old | crash, 5: old | FOLLOWS}))
+    assert "degraded" in text and "`zkboot logs --instance i-3` says why" in text
 
 
 @pytest.mark.parametrize(("sent_since_start", "dead"), [({}, "i-2"), ({100: ALONE}, "i-1, i-2")])
