@@ -156,7 +156,8 @@ class SsmAgents:
 
     def deliver(self, instance: str, document: str, request: str) -> CliResult:
         done = self._region.machine(instance).zkboot("answer", document, "--", request)
-        out, begins, err = f"\n{done.stdout}".partition("\nzkboot")  # the lab's machines join both streams
+        error_start = '\n{"error"' if '\n{"error"' in f"\n{done.stdout}" else "\nzkboot"
+        out, begins, err = f"\n{done.stdout}".partition(error_start)  # the lab's machines join both streams
         errors, _, rest = (begins[1:] + err).partition("\n")
         return CliResult(done.returncode, f"{out}\n{rest}".strip("\n") + "\n", errors and errors + "\n")
 
