@@ -16,7 +16,7 @@ NICE = 5  # the tests that run at the same time have deadlines and this one has 
 
 @pytest.mark.parametrize("seed", (6946, 11378, 16442, 22569, 24719, 31176, 34962, 37534, 37694, 37784, 47222))
 def test_a_schedule_that_has_found_a_fault_ends_well(seed: int) -> None:
-    assert not schedule.run(seed).found
+    assert not schedule.run(seed, frozenset({schedule.REQUIRE_LOSSLESS})).found
 
 
 @pytest.mark.timeout(3600)

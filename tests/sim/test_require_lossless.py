@@ -1,9 +1,11 @@
-"""With `ensemble.require_lossless`, a new generation begins by itself only if it provably has every write."""
+"""With `ensemble.require_lossless`, the default, a new generation begins by itself only if it provably has every write."""
 
 import pytest
 
+from tests.lab.sim import ordinary_events
 from tests.lab.sim.director import Director
 from tests.lab.sim.node import Node
+from tests.lab.sim.printed_steps import parse_steps
 from zkboot.model import Action
 
 
@@ -21,6 +23,10 @@ def wait_for_halt(directed: Director, *nodes: Node) -> None:
     assert all("ensemble.require_lossless forbids" in node.said for node in nodes or directed.sim.living())
 
 
+def list_offered_commands(directed: Director) -> set[str]:
+    return {step.verb for node in directed.sim.living() for step in parse_steps(node.said)}
+
+
 def assert_serves_again(directed: Director) -> None:
     directed.wait(lambda: directed.record().generation > 1 and directed.sim.settled(), "a new generation", 300)
     directed.assert_recovers()
@@ -33,6 +39,7 @@ def test_a_reseed_without_a_proof_waits_for_the_operator(directed: Director, siz
     directed.terminate(*nodes[size // 2 :])
     wait_for_halt(directed)
     assert directed.record().generation == 1 and f"`zkboot reseed` on {nodes[0].id}" in nodes[0].said
+    assert list_offered_commands(directed) == {"reseed"}
     directed.sim.run_operator_command(nodes[0], "reseed")
     assert_serves_again(directed)
 
@@ -43,6 +50,47 @@ def test_a_recent_backup_is_not_restored_without_a_proof(directed: Director) -> 
     directed.sim.fleet.frozen = False
     directed.terminate(*nodes)
     wait_for_halt(directed)
+    assert list_offered_commands(directed) == {"restore"}
+
+
+@pytest.mark.parametrize(("newest", "command"), (("survivor", "reseed"), ("backup", "restore")))
+def test_only_the_command_with_the_newest_data_is_offered(directed: Director, newest: str, command: str) -> None:
+    survivor, *others = directed.grow(3)
+    if newest == "backup":
+        directed.sim.part(survivor)
+        directed.wait(lambda: directed.sim.ledger.promised - survivor.files.writes(), "writes without the survivor")
+    directed.back_up()
+    directed.run(3)
+    directed.terminate(*others)
+    wait_for_halt(directed)
+    assert list_offered_commands(directed) == {command}
+
+
+@pytest.mark.parametrize("survivor_is_upgraded", (True, False))
+def test_during_an_upgrade_the_setting_of_the_member_with_the_data_counts(
+    directed: Director, monkeypatch: pytest.MonkeyPatch, survivor_is_upgraded: bool
+) -> None:
+    """The replacements have the other value. They neither overrule the survivor, nor block it."""
+    survivor, *others = directed.grow(3)
+    default = directed.sim.settings
+    former = default._replace(ensemble=default.ensemble._replace(require_lossless=False))
+    monkeypatch.setattr(
+        Node, "settings", property(lambda node: default if (node is survivor) == survivor_is_upgraded else former)
+    )
+    directed.sim.fleet.frozen = False
+    directed.terminate(*others)
+    if survivor_is_upgraded:
+        wait_for_halt(directed, survivor)
+        directed.run(60)
+        assert directed.record().generation == 1
+        directed.sim.run_operator_command(survivor, "reseed")
+    assert_serves_again(directed)
+
+
+@pytest.mark.parametrize("seeds", (range(25), pytest.param(range(25, 200), marks=pytest.mark.slow)), ids=("first", "others"))
+def test_ordinary_events_heal_without_an_operator(seeds: range) -> None:
+    for seed in seeds:
+        assert not (story := ordinary_events.find_failure(seed)), f"seed {seed}:\n{story}"
 
 
 @pytest.mark.parametrize("started", (True, False))

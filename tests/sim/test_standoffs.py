@@ -13,6 +13,7 @@ from zkboot.remote import cluster_warnings, outage
 from zkboot.remote.fact_types import ClusterFacts, GroupInstance
 
 pytestmark = pytest.mark.slow  # the random schedules have the same judges
+LEFT_OUT = frozenset({schedule.REQUIRE_LOSSLESS})  # the seeds below are schedules without this part
 
 
 def advise_reboot_of_silent_instances(view: ClusterView, decision: Decision) -> str:
@@ -64,15 +65,15 @@ FAULTS = {
 @pytest.mark.parametrize("fault", FAULTS.values(), ids=FAULTS)
 def test_a_judge_finds_its_fault(fault: Fault) -> None:
     with switches.switched_off([fault.patch]):
-        assert schedule.run(fault.seed, loss=fault.violation).shown(fault.violation)
+        assert schedule.run(fault.seed, LEFT_OUT, loss=fault.violation).shown(fault.violation)
 
 
 @pytest.mark.parametrize("seed", (4889, 5428, 5820, 11354, 12148, 16126, 16849))
 def test_no_judge_demands_what_no_fact_can_show(seed: int) -> None:
     """Each of these schedules needs one of the exceptions that tests/lab/sim/README.md lists."""
-    assert not schedule.run(seed).found
+    assert not schedule.run(seed, LEFT_OUT).found
 
 
 @pytest.mark.parametrize("seed", sorted({fault.seed for fault in FAULTS.values()}))
 def test_the_same_schedule_ends_well_without_the_fault(seed: int) -> None:
-    assert not schedule.run(seed).found
+    assert not schedule.run(seed, LEFT_OUT).found

@@ -16,8 +16,10 @@ from tests.lab.sim.engine import FaultOdds
 from tests.lab.sim.faults import Faults
 from tests.lab.sim.hasty_operator import HASTY_OPERATOR, LONG_OUTAGE, HastyOperator
 from tests.lab.sim.node import Node
+from tests.lab.sim.printed_steps import parse_steps
 from tests.lab.sim.simulation import Simulation
 from zkboot.model import BackupSummary
+from zkboot.policy.dead_hosts import KEPT_FOR_LAST_WRITES
 
 MAX_WARM_UP_SECONDS = 40.0  # longest time in seconds before the first fault, unless it happens at once
 TICK_SECONDS = 0.5  # seconds; half of it costs a quarter more time and finds no more
@@ -42,10 +44,11 @@ GRACEFUL_SHUTDOWN_ONE_IN = 5  # in one of so many schedules, EC2 shuts instances
 GRAY_FAILURES_ONE_IN = 11  # in one of so many schedules, servers get half dead, and members soon ask for their replacement
 ROLLING_RESTARTS_ONE_IN = 13  # in one of so many schedules, a rolling restart begins before each fault
 DEAD_HOSTS_ONE_IN = 17  # in one of so many schedules, hosts fail while EC2 still calls their instances running
-REQUIRE_LOSSLESS_ONE_IN = 19  # one in so many schedules begins with the setting ensemble.require_lossless
+REQUIRE_LOSSLESS_SHARE = 0.5  # the share of schedules with the default of ensemble.require_lossless; the others turn it off
 CLOSED_PORTS_SHARE = 0.15  # the share of schedules in which a member's ports close before each fault
 FORGETFUL_EC2_SHARE = 0.3  # the share of schedules in which EC2 soon forgets terminated instances
 QUICK_CHECKS_SHARE = 0.5  # the share of schedules with quick checks; the others have more full checks, and so more races
+REQUIRE_LOSSLESS = "require lossless"  # the name of this part
 PARTS = (
     *(f"fault {number}" for number in range(MAX_FAULTS)),
     *ODDS,
@@ -69,7 +72,7 @@ PARTS = (
     "hung hosts",
     LONG_OUTAGE,
     HASTY_OPERATOR,
-    "require lossless",
+    REQUIRE_LOSSLESS,
     "quick checks",
     "closed ports",
     "port probes",
@@ -98,8 +101,8 @@ class Outcome(NamedTuple):
 class Schedule:
     """The schedule of a seed, without the `parts` that are left out."""
 
-    def __init__(self, sim: Simulation, seed: int, left_out: frozenset[str]) -> None:
-        self.sim, self.seed, self.left_out = sim, seed, left_out
+    def __init__(self, sim: Simulation, operator: HastyOperator, seed: int, left_out: frozenset[str]) -> None:
+        self.sim, self.operator, self.seed, self.left_out = sim, operator, seed, left_out
         self.faults = Faults(sim, seed)
 
     def play(self) -> None:
@@ -141,7 +144,8 @@ class Schedule:
             hosts = random.Random(f"hosts {self.seed}")
             sim.fleet.marks_late = hosts.random() < 0.5 and "late marks" not in self.left_out
             self.faults.hangs = None if "hung hosts" in self.left_out else hosts
-        sim.require_lossless(self.seed % REQUIRE_LOSSLESS_ONE_IN == 10 and "require lossless" not in self.left_out)
+        has_default = random.Random(f"lossless {self.seed}").random() < REQUIRE_LOSSLESS_SHARE
+        sim.require_lossless(has_default and REQUIRE_LOSSLESS not in self.left_out)
         sim.quick_checks = (
             random.Random(f"quick {self.seed}").random() < QUICK_CHECKS_SHARE and "quick checks" not in self.left_out
         )
@@ -188,7 +192,7 @@ class Schedule:
         """Do what zkboot's log lines ask of an operator.
 
         Interrupt a command that takes long. Cancel, on any node, a command that no longer has an owner. Let the group grow if a
-        member waits for this. Accept a loss that only a setting forbids, and give up dead hosts that have the last data.
+        member waits for this. Accept a loss with the offered command, and give up dead hosts that have the last data.
         Force a termination that hangs. Bring back the host of a seed that Auto Scaling has never called unhealthy.
         Call silent members unhealthy if no stream shows a replacement that they do not serve.
         """
@@ -197,11 +201,11 @@ class Schedule:
         record, up = self.sim.ledger.record, [n for n in self.sim.living() if n.up and not n.commanded]
         if record is not None and record.intent is not None and up:
             self.faults.abort(up[-1])
+        elif halted := next((node for node in up if "ensemble.require_lossless forbids" in node.said), None):
+            self.operator.take(parse_steps(halted.said)[0], halted)
         if any("as soon as the group has grown to three" in node.said for node in up):
             self.sim.scale(3)
-        if any("ensemble.require_lossless" in node.said for node in up):
-            self.sim.require_lossless(False)
-        if any("no other data is known" in node.said for node in up):
+        if any("no other data is known" in node.said or KEPT_FOR_LAST_WRITES in node.said for node in up):
             for node in self.sim.living():
                 if node.machine.host_failed and node.machine.state == "running":
                     self.sim.fleet.terminate(node.machine)
@@ -229,8 +233,8 @@ def run(seed: int, left_out: frozenset[str] = frozenset(), loss: str = "") -> Ou
     has_standoff = standoffs.is_drawn(seed) and standoffs.STANDOFF not in left_out
     sim = Simulation(seed, random.Random(seed).choice((3, 5, 5)), standoffs.draw_settings(seed) if has_standoff else None)
     sim.tick = TICK_SECONDS
-    played = Schedule(sim, seed, left_out)
     operator = HastyOperator(sim, seed, left_out)
+    played = Schedule(sim, operator, seed, left_out)
     sim.ledger.final = loss
     try:
         if has_standoff:
