@@ -12,7 +12,7 @@ from pathlib import Path
 from textwrap import indent
 
 from docs import commands, tables
-from tests.policy.scenery import Alone, Among, observe
+from tests.policy.scenery import LIMITS, Alone, Among, observe
 from zkboot.backup.manifest import backup_name_at
 from zkboot.cli import node_status_output
 from zkboot.cli.node_status import ServerStats, Status, StreamStatus, UpcomingTasks
@@ -109,20 +109,22 @@ def example(text: str) -> str:
 
 
 # The examples of halted.md: the situations in which zkboot says these sentences.
+ALL_DISKS_LOST = Alone(
+    disk="empty",
+    own="empty",
+    promise=True,
+    other=("terminated", "data"),
+    third=("terminated", "data"),
+    no_quorum="long",
+    too_few="long",
+    backup="ahead",
+)
 HALTS = {
-    "majority": Alone(
-        disk="empty",
-        own="empty",
-        promise=True,
-        other=("terminated", "data"),
-        third=("terminated", "data"),
-        no_quorum="long",
-        too_few="long",
-        backup="ahead, too old",
-    ),
-    "disk": Alone(disk="data of another cluster"),
-    "scope": Alone(conflict="scope"),
-    "address": Alone(conflict="foreign"),
+    "unproved": observe(ALL_DISKS_LOST)._replace(limits=LIMITS._replace(require_lossless=True)),
+    "majority": observe(ALL_DISKS_LOST._replace(backup="ahead, too old")),
+    "disk": observe(Alone(disk="data of another cluster")),
+    "scope": observe(Alone(conflict="scope")),
+    "address": observe(Alone(conflict="foreign")),
 }
 
 
@@ -130,7 +132,7 @@ def halted() -> str:
     """The page with each example, the lines below its mark, as `zkboot plan` says it."""
 
     def said(mark: re.Match[str]) -> str:
-        return mark[1] + indent(example(format_decision_multiline(decide_by_table(observe(HALTS[mark[2]])))), "> ") + "\n"
+        return mark[1] + indent(example(format_decision_multiline(decide_by_table(HALTS[mark[2]]))), "> ") + "\n"
 
     return re.sub(r"(<!-- halt: (.*) -->\n)(?:>.*\n)+", said, (HERE / "halted.md").read_text(encoding="utf-8"))
 
