@@ -136,6 +136,9 @@ class BackupsApi(Protocol):
     def find_newer_in_copy_bucket(self, cluster_id: str, zxid: int) -> BackupSummary | None:
         """Return the newest state in the copy bucket, if a znode was changed there after `zxid`. Raises UnknownFact."""
 
+    def find_forked_generations(self, cluster_id: str) -> frozenset[int]:
+        """Return the generations whose members have served other transactions than the stream has. Raises UnknownFact."""
+
     def find_highest_generation_and_epoch(self, cluster_id: str) -> tuple[int, int]:
         """Return the highest generation and the highest epoch that the cluster may have used, by both buckets (0 for none)."""
 

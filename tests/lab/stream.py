@@ -18,7 +18,7 @@ from zkboot.errors import DamagedData, UnreadableObject
 from zkboot.model import ClusterIdentity
 from zkboot.restore.node_backups import NodeBackups
 from zkboot.settings.keys import Settings
-from zkboot.stream import segments
+from zkboot.stream import fork_markers, segments
 from zkboot.stream.buckets import BackupBuckets
 from zkboot.zookeeper.file_formats import data_files, txnlog
 
@@ -131,3 +131,8 @@ def upload_segments(
         key = segments.build_segment_key(STREAMS_PREFIX, identity, after, batch[-1].zxid, server_id)
         bucket.put(key, segments.encode_segment(data_files.encode_record(record.payload) for record in batch))
         after = batch[-1].zxid
+
+
+def require_no_fork_marker(key: str, body: bytes) -> None:
+    """For a bucket in a world in which no volume comes back from a snapshot, so that each such marker is a false alarm."""
+    assert f"/{fork_markers.MARKER_FOLDER}" not in key, f"a generation is marked as forked: {body.decode()}"

@@ -68,6 +68,11 @@ class BackupBucketClient:
         config = Config(request_checksum_calculation=checksum_mode, response_checksum_validation=checksum_mode, **client_options)
         self._clients = ClientCache(aws, backup.profile, choose_credentials_file(backup.profile, settings.node.state_dir), config)
 
+    def get(self, key: str) -> bytes | None:
+        with translate_aws_errors("s3:GetObject", self._format_s3_url(key)):
+            response = get_object_or_none(self._s3_client, self.bucket, key)
+            return None if response is None else self._read_body_within_limit(key, response)
+
     def _list_pages(self, prefix: str, after: str) -> Iterator[ObjectListing]:
         with translate_aws_errors("s3:ListBucket", self._format_s3_url(prefix)):
             start_arguments = {"StartAfter": after} if after else {}
@@ -126,11 +131,6 @@ class S3BackupStore(BackupBucketClient):
     def list(self, prefix: str, after: str = "") -> ObjectListing:
         pages = list(self._list_pages(prefix, after))
         return ObjectListing({key: written_at for page in pages for key, written_at in page.objects.items()}, pages[-1].listed_at)
-
-    def get(self, key: str) -> bytes | None:
-        with translate_aws_errors("s3:GetObject", self._format_s3_url(key)):
-            response = get_object_or_none(self._s3_client, self.bucket, key)
-            return None if response is None else self._read_body_within_limit(key, response)
 
     def put(self, key: str, body: bytes) -> None:
         self._put_object(key, body, "application/json")

@@ -1,4 +1,4 @@
-"""Writes and lists the stream's segments in S3. A call gives up soon, because the stream sends the same transactions again."""
+"""The stream's segments in S3. A call gives up soon, because the stream sends the same transactions again."""
 
 from collections.abc import Iterator
 

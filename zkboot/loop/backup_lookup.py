@@ -19,6 +19,10 @@ def add_backup_if_relevant(world: World, observation: Observation) -> Observatio
     if observation.backup is not None or not isinstance(record, ClusterRecord) or not can_backup_affect_decision(observation):
         return observation
     observation = observation._replace(move_notice=world.backups.describe_move(record.cluster_id))
+    is_forked = read_or_unknown(lambda: is_current_data_forked(world, record))
+    if isinstance(is_forked, Unknown):
+        return observation._replace(backup=is_forked)
+    observation = observation._replace(is_forked=is_forked)
     decision = plan_cycle(observation)
     needs_backup_now = ROWS_BY_NUMBER[decision.row].needs_newest_backup
     if observation.quorum is None and not needs_backup_now and waits_for_dead_hosts(ClusterView(observation), decision):
@@ -27,6 +31,12 @@ def add_backup_if_relevant(world: World, observation: Observation) -> Observatio
         backup=read_or_unknown(lambda: find_best_backup(world, ClusterView(apply_due_report(observation)[1]), record))
     )
     return observation if observation.move_notice else add_copy_bucket_facts(world, observation, record)
+
+
+def is_current_data_forked(world: World, record: ClusterRecord) -> bool:
+    """Whether a generation from which a recovery may continue has two pasts. Raises UnknownFact."""
+    last_created = max(record.created, default=0)
+    return any(generation >= last_created for generation in world.backups.find_forked_generations(record.cluster_id))
 
 
 def add_copy_bucket_facts(world: World, observation: Observation, record: ClusterRecord) -> Observation:
@@ -73,9 +83,11 @@ def find_best_backup(world: World, view: ClusterView, record: ClusterRecord) -> 
         states = ((epoch, world.backups.find_restorable_ending_at(record.cluster_id, zxid)) for epoch, zxid in ends)
         return next((backup._replace(epoch=epoch) for epoch, backup in states if backup), None)
 
-    if lossless := find_first_restorable(data_loss.lossless_log_ends_to_search(view)):
-        return lossless
+    lossless = find_first_restorable(data_loss.lossless_log_ends_to_search(view))
     newest = world.backups.find_newest_restorable(record.cluster_id)
+    # Members that came back from snapshots, and never served again, have reported less than their stream has.
+    if lossless and not (newest and newest.identity == lossless.identity and newest.zxid > lossless.zxid):
+        return lossless
     if newest is None:
         return None
     return find_first_restorable(data_loss.reported_log_ends_after(view, newest.zxid)) or newest

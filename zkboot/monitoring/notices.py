@@ -8,6 +8,7 @@ from enum import StrEnum
 
 from zkboot import files
 from zkboot.settings.keys import Settings
+from zkboot.stream import fork_markers, upload_progress
 
 
 class Notice(StrEnum):
@@ -16,9 +17,10 @@ class Notice(StrEnum):
     LOST_ACLS = "LostAcls"
     COPY_AHEAD = "CopyAhead"
     RAISED_HEAP = "RaisedHeap"
+    FORKED_STREAM = "ForkedStream"  # never saved: the stream's unit may write only to its own folder
 
 
-DEGRADING_NOTICES = (Notice.LOST_ACLS,)  # with one of these, the cluster is not healthy
+DEGRADING_NOTICES = (Notice.LOST_ACLS, Notice.FORKED_STREAM)  # with one of these, the cluster is not healthy
 
 
 def save_notice(settings: Settings, notice: Notice, text: str) -> None:
@@ -32,7 +34,10 @@ def save_notice(settings: Settings, notice: Notice, text: str) -> None:
 
 def read_notices(settings: Settings) -> dict[str, str]:
     """Return the text of each notice that this node has. Raises OSError."""
-    return {notice: text for notice in Notice if (text := files.read_text(_get_path(settings, notice)))}
+    notices: dict[str, str] = {notice: text for notice in Notice if (text := files.read_text(_get_path(settings, notice)))}
+    if upload_progress.has_recorded_fork(settings.node.run_dir):
+        notices[Notice.FORKED_STREAM] = str(fork_markers.ForkedStream("no write reaches the bucket"))
+    return notices
 
 
 def _get_path(settings: Settings, notice: Notice) -> str:

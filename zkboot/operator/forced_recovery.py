@@ -11,6 +11,7 @@ from contextlib import contextmanager
 from zkboot.actions.seeding import build_next_generation_record, build_restore_record
 from zkboot.actions.state_writes import replace_observed_record, write_own_report
 from zkboot.errors import AccessDenied, DamagedData, StaleState, UnknownFact, remaining_work_on_signal
+from zkboot.loop.backup_lookup import is_current_data_forked
 from zkboot.loop.cycle import CycleLogger, CycleResult
 from zkboot.loop.cycle_commands import bootstrap_node
 from zkboot.loop.fact_gathering import ObservedState, observe_cluster
@@ -167,12 +168,14 @@ def record_self_as_seed(world: World, settings: Settings, intended: ClusterRecor
     if record.intent is None or record.intent != intended.intent:
         raise CommandRefused(INTENT_WITHDRAWN_MESSAGE)
     command = record.intent.command
+    is_forked = command != "create" and is_current_data_forked(world, record)
     context = build_action_context(world, settings, observed)
     with step("report joining"):
         write_own_report(world, settings, observation, context.view, ReportedState.JOINING)
     if command == "restore":
         backup = world.backups.describe_backup(record.intent.source)
-        context = context._replace(decision=context.decision._replace(lossless=backup_is_lossless(context.view, backup)))
+        is_lossless = not is_forked and backup_is_lossless(context.view, backup)
+        context = context._replace(decision=context.decision._replace(lossless=is_lossless))
         new_record = build_restore_record(context, backup, record.intent.source)
     elif command == "reseed":
         folder_name = find_quarantined_data_for_reseed(context.view)
@@ -183,7 +186,8 @@ def record_self_as_seed(world: World, settings: Settings, intended: ClusterRecor
             GenerationState.RESEEDING,
             folder_name,
             max(data.zxid, 0) if data else 0,
-            (quarantined or observation.disk).identity,
+            # After a fork the stream does not lead to this data, so the data begins a lineage of its own.
+            None if is_forked else (quarantined or observation.disk).identity,
         )
     else:
         new_record = build_next_generation_record(context, GenerationState.CREATING, SOURCE_ACCEPTED_DATA_LOSS)

@@ -12,6 +12,7 @@ from zkboot.policy.terms import CONDITION_LEFT_ENSEMBLE, CONDITION_ONLY_FAILING_
 CRASH_LOOP_START_COUNT = 5  # after this many failed starts in a row, the server is started less often
 TOP_LEVEL_ZNODE_WARNING_COUNT = 10_000  # with so many, an answer to `mntr` has 2 MB
 OUT_OF_MEMORY_WARNING = "the server ran out of memory: see docs/full-heap.md"
+RECOVERY_ROWS = ("reseed", "restore", "operator_chooses")
 # All other actions only report, finish what was begun, or stop what must not run.
 ACTIONS_BLOCKED_BY_PAUSE = (
     *(Action.ADOPT, Action.START, Action.REJOIN, Action.RESTART, Action.RECONFIGURE, Action.JOIN, Action.ROLLING_RESTART),
@@ -32,7 +33,7 @@ ACTIONS_ALLOWED_WITHOUT_AWS = (Action.START, Action.RESTART, Action.STOP_STUCK, 
 
 def halt_if_cluster_moved(view: ClusterView, decision: Decision) -> Decision:
     """Halt instead of a reseed or restore if the cluster's data continues elsewhere, so that no second ensemble begins."""
-    if not view.observation.move_notice or decision.name not in ("reseed", "restore", "operator_chooses"):
+    if not view.observation.move_notice or decision.name not in RECOVERY_ROWS:
         return decision
     choices = (
         "destroy this stack, once you have saved what you need from it",
@@ -41,6 +42,26 @@ def halt_if_cluster_moved(view: ClusterView, decision: Decision) -> Decision:
     halted = make_halt_decision(
         f"too few voters of cluster {view.observation.cluster} remain, and {view.observation.move_notice}",
         *choices,
+    )
+    return decision._replace(action=Action.HALT, reason=halted.reason, choices=halted.choices, lossless=False)
+
+
+def halt_if_stream_forked(view: ClusterView, decision: Decision) -> Decision:
+    """Halt instead of a reseed or restore if the generation has two pasts. Zxids cannot say which of them is wanted."""
+    if not view.observation.is_forked or view.observation.move_notice or decision.name not in RECOVERY_ROWS:
+        return decision
+    choices = [
+        f"`zkboot reseed` on {instance_id} keeps that member's data ({zxid:#x}), and loses the writes that only the bucket has"
+        for (_, zxid), instance_id, _ in view.ranked_survivor_data[:1]
+    ]
+    if backup := view.newest_backup:
+        choices.append(
+            f"`zkboot restore` brings back the bucket's data ({backup.zxid:#x}), and loses the writes since the members went back"
+        )
+    halted = make_halt_decision(
+        f"too few voters of cluster {view.observation.cluster} remain, and it has two pasts, because its members had gone back to"
+        " older data (docs/volume-snapshots.md)",
+        *(choices or decision.choices),
     )
     return decision._replace(action=Action.HALT, reason=halted.reason, choices=halted.choices, lossless=False)
 

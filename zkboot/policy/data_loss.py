@@ -108,6 +108,8 @@ def possible_quorum_configurations(view: ClusterView) -> list[Configuration]:
 
 def data_is_lossless(view: ClusterView, data_rank: DataRank) -> bool:
     """Whether data with that epoch and zxid provably has every acknowledged write."""
+    if view.observation.is_forked:  # each of the two pasts lacks writes of the other
+        return False
     if (lossless_zxid := inherited_lossless_zxid(view.record)) is not None:
         return data_rank[1] >= lossless_zxid
     return has_every_acknowledged_write(

@@ -4,6 +4,7 @@ from collections.abc import Mapping
 
 from zkboot.errors import UsageError, ZkbootError
 from zkboot.model import GenerationState, Report
+from zkboot.monitoring.notices import Notice
 from zkboot.policy.ranking import candidates_in_quarantine, candidates_on_disk, sort_newest_first
 from zkboot.remote.cluster_facts import MAX_METRICS_AGE_SECONDS
 from zkboot.remote.fact_types import ClusterFacts, GroupInstance
@@ -50,8 +51,12 @@ def find_instance_with_newest_data(facts: ClusterFacts, reports: Mapping[str, Re
     """Return the instance from which a reseed loses the least data. Raises UsageError if the reports do not show that.
 
     Members that serve write no reports. So the reports count only if the cluster has halted, or if all reports are fresh.
+    A reseed that ends a fork continues from the leader.
     """
     members = _members_not_terminating(facts)
+    notices = facts.leader_metrics.get("Notices")
+    if isinstance(notices, dict) and Notice.FORKED_STREAM in notices:
+        return next(member.id for member in facts.members if member.metrics is facts.leader_metrics)
     fresh = all(member.id in reports and facts.now - reports[member.id].modified < MAX_METRICS_AGE_SECONDS for member in members)
     halted = any(member.metrics.get("Halted") for member in members)
     if not (halted or fresh) or facts.record is None:

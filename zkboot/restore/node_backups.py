@@ -12,18 +12,19 @@ from zkboot.backup import catalogue, moved_marker, progress
 from zkboot.backup.repository import BackupRepository
 from zkboot.backup.restore_source import RestoreSource, parse_restore_source
 from zkboot.backup.verify import LogCallback
-from zkboot.errors import DamagedData, UnknownFact, ZkbootError
+from zkboot.errors import AccessDenied, DamagedData, UnknownFact, ZkbootError
 from zkboot.model import BackupSummary, ClusterIdentity, GenerationOrigin, Report
 from zkboot.restore import active_cluster, leftover_backups, seed_files
 from zkboot.restore.seed_files import summarize_backup, summarize_backup_with_stream
 from zkboot.settings.loading import Settings
-from zkboot.stream import log_shipping, log_tails, replay, search
+from zkboot.stream import fork_markers, log_shipping, log_tails, replay, search
 from zkboot.stream.buckets import BackupBuckets
 from zkboot.stream.committed_log import CommittedLogReader
 from zkboot.stream.lineage_markers import LineageMarker
 from zkboot.stream.point_in_time import LATEST, RestoreChain
 from zkboot.stream.replay import DamagedStream
 from zkboot.stream.search import NoBackupBeforeRestorePoint
+from zkboot.stream.segment_store import RepositoryBucket
 from zkboot.text import format_duration
 from zkboot.zookeeper.data.session_reset import EPOCHS_PER_GENERATION
 from zkboot.zxids import epoch_of
@@ -91,6 +92,13 @@ class NodeBackups:
         if ahead:
             _write_cached_backup(cache_path, ahead)
         return ahead
+
+    def find_forked_generations(self, cluster_id: str) -> frozenset[int]:
+        if self._primary.stream_enabled:
+            with suppress(AccessDenied):  # a role without rights for the stream has written no marker either
+                list_objects = RepositoryBucket(self._primary).list
+                return fork_markers.list_forked_generations(list_objects, self._primary.stream_prefix, cluster_id)
+        return frozenset()
 
     def find_highest_generation_and_epoch(self, cluster_id: str) -> tuple[int, int]:
         used = [(0, 0)]  # pairs of a generation and an epoch

@@ -10,6 +10,7 @@ from the next leader. Two facts tell which records are committed:
 """
 
 from collections.abc import Collection, Iterator
+from contextlib import suppress
 from typing import NamedTuple
 
 from zkboot.errors import DamagedData
@@ -66,6 +67,37 @@ class CommittedLogReader:
                 if logged:
                     return max(logged)
         return None
+
+    def read_first_record_from(self, zxid: int) -> LogEntry | None:
+        """Return the first logged record with this or a later zxid, committed or not; None if there is none. Raises OSError.
+
+        The result is also None if a log is damaged before that record. The reader's position does not change.
+        """
+        logs = data_files.list_data_files(self._log_folder, data_files.LOG_PREFIX)
+        first_log_zxid = max((log.zxid for log in logs if log.zxid <= zxid), default=0)
+        with suppress(DamagedData):
+            for log in logs:
+                if log.zxid >= first_log_zxid and (record := self._search_log(log.path, zxid)):
+                    return record
+        return None
+
+    def _search_log(self, path: str, zxid: int) -> LogEntry | None:
+        """Return a log's first record from `zxid` on. A log may have gigabytes, so the search begins as late as it can."""
+
+        def search_after(known: LogEntry | None) -> LogEntry | None:
+            return next((record for record in txnlog.read_log(path, self._max_record_bytes, known) if record.zxid >= zxid), None)
+
+        if self._last_read is not None and self._last_read[0] == path and (last_read := self._last_read[1]).zxid <= zxid:
+            with suppress(DamagedData):  # the log no longer has that record
+                later = search_after(last_read)
+                return last_read if last_read.zxid == zxid else later
+        return search_after(None)
+
+    def skips_to(self, logged_zxid: int, unlogged_zxid: int) -> bool:
+        """Whether `logged_zxid` begins an epoch, and follows a snapshot from before `unlogged_zxid`. Raises OSError."""
+        snapshots = data_files.list_data_files(self._snapshot_folder, data_files.SNAPSHOT_PREFIX)
+        earlier = [snapshot.zxid for snapshot in snapshots if snapshot.zxid < logged_zxid]
+        return _is_first_of_epoch(logged_zxid) and bool(earlier) and max(earlier) < unlogged_zxid
 
     def read_batch(self, served_zxid: int) -> RecordBatch | None:
         """Return the next committed records, about `BATCH_BYTES` of them; None if there are none. Raises OSError.

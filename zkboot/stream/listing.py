@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from zkboot.backup.repository import BackupRepository
-from zkboot.stream import clock_jumps, lineage_markers, segments
+from zkboot.stream import clock_jumps, fork_markers, lineage_markers, segments
 from zkboot.stream.lineage_markers import LineageMarker
 from zkboot.stream.segments import Position, Segment
 
@@ -20,6 +20,7 @@ class StreamMetadata(NamedTuple):
     backup_ends: Sequence[Position] = ()  # of the backups that the reader knows, oldest first
     marked_segments: Sequence[Segment] = ()  # the segments that are marked as damaged
     jumps: Sequence[clock_jumps.ClockJump] = ()
+    forked_generations: frozenset[int] = frozenset()
 
     @property
     def committed(self) -> list[Position]:
@@ -44,4 +45,8 @@ def parse_listing(
     for segment in listed if include_log_tails else segments.select_committed(listed, metadata.committed):
         is_marked = segment.key + DAMAGED_MARKER_SUFFIX in objects or segment.key in repository.unmarked_damaged_keys
         (marked if is_marked else usable).append(segment)
-    return usable, metadata._replace(marked_segments=marked, jumps=clock_jumps.parse_marker_keys(objects, prefix, cluster_id))
+    return usable, metadata._replace(
+        marked_segments=marked,
+        jumps=clock_jumps.parse_marker_keys(objects, prefix, cluster_id),
+        forked_generations=fork_markers.parse_marker_keys(objects, prefix, cluster_id),
+    )

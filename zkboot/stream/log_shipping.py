@@ -7,12 +7,11 @@ transaction log is the buffer.
 """
 
 import time
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from functools import partial
 from threading import Event, Lock
-from typing import NamedTuple, Protocol
+from typing import NamedTuple
 
 from zkboot import files
 from zkboot.backup.backup_location import advise_on_refused_copy, stream_prefix_for
@@ -21,8 +20,10 @@ from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.model import SERVING_MODES, ClusterIdentity, Mode
 from zkboot.settings import sizing
 from zkboot.settings.keys import Settings
-from zkboot.stream import clock_jumps, lineage_markers, segments, upload_progress
+from zkboot.stream import clock_jumps, fork_check, lineage_markers, segments, upload_progress
 from zkboot.stream.committed_log import CommittedLogReader, RecordBatch
+from zkboot.stream.fork_markers import ForkedStream
+from zkboot.stream.segment_store import RepositoryBucket, SegmentBucket
 from zkboot.zookeeper.config import dynamic_config
 from zkboot.zookeeper.data.generation_file import GenerationFile
 from zkboot.zookeeper.file_formats import data_files
@@ -34,19 +35,9 @@ FOLLOWER_INTERVAL_SECONDS = 3 * LEADER_INTERVAL_SECONDS
 HEARTBEAT_INTERVAL_SECONDS = 60.0  # after this long without an upload, an empty segment says that nothing was written
 SERVER_POLL_SECONDS = 1.0  # short, because what the server serves after an election may be on no other disk
 EARLIER_GENERATIONS_TO_CHECK = 3  # their segments are not uploaded again; a log hardly ever has transactions of older generations
+MAX_UNSURE_TURNS = 3  # so often a server repeats the check for a fork if its logs cannot tell
 
 LogCallback = Callable[[str], None]
-
-
-class SegmentBucket(Protocol):
-    """A bucket for segments. Every method may raise UnknownFact."""
-
-    bucket: str
-
-    def put(self, key: str, body: bytes) -> None: ...
-
-    def list(self, prefix: str, after: str) -> Iterator[tuple[str, float]]:
-        """Yield the keys that begin with `prefix` and sort after `after`, in order, each with the time when it was written."""
 
 
 class VoterStatus(NamedTuple):
@@ -136,14 +127,25 @@ class LogShipper:
         self._failed_since = 0.0
         self._deferred_batch: RecordBatch | None = None
         self._previous_served_zxid = 0  # the server's zxid at the previous upload
+        self._last_segment_start = 0  # the zxid that this node's last segment with transactions follows
+        self._checked_term: tuple[object, ...] = ()  # the server's term in which its data was last checked for a fork
+        self._unsure_turns = 0
+        self.is_forked = False  # the generation has a fork marker in this bucket
         self.max_defer_seconds = 0.0  # how long transactions that change no znode may wait for the next segment
 
     def ship_committed(self, status: VoterStatus) -> bool:
-        """Upload all committed transactions that the bucket lacks. Return False after a failure; the next call resumes there."""
+        """Upload all committed transactions that the bucket lacks. Return False if some are left for the next call."""
         backup = self._settings.backup
         try:
             with files.os_errors_as_unknown_fact(), advise_on_refused_copy(backup.copy_bucket, backup.prefix):
+                if not self._may_upload(status):
+                    return False
                 self._upload_new_batches(status)
+        except ForkedStream as fork:
+            if not self.is_forked:
+                self._log(str(fork))
+            self.is_forked = True
+            return False
         except ZkbootError as error:
             if not self._failed_since:
                 self._failed_since = time.monotonic()
@@ -153,6 +155,31 @@ class LogShipper:
         if self._failed_since:
             self._log(f"the stream to {self._bucket.bucket} goes on, after {time.monotonic() - self._failed_since:.0f} s")
             self._failed_since = 0.0
+        return True
+
+    def forget_check(self) -> None:
+        """Check for a fork again before the next upload. A server that has not served may come back with other data."""
+        self._checked_term = ()
+        self.is_forked = False
+
+    def _may_upload(self, status: VoterStatus) -> bool:
+        """Check for a fork after each election, and again after its first transaction. Raises the errors of that check.
+
+        A follower whose logs cannot tell holds back for some turns, so that the leader's check comes first.
+        """
+        term = status.identity, epoch_of(status.zxid), counter_of(status.zxid) == 0, status.is_leader
+        if term == self._checked_term:
+            return True
+        reader = self._reader if self._reader and status.identity == self._identity else self._open_log_reader()
+        history = fork_check.LocalHistory(reader, status.identity, status.zxid, status.is_leader)
+        consequence = f"nothing is sent to {self._bucket.bucket}"
+        is_sure = fork_check.check_history(self._bucket, self._prefix, history, consequence, self._last_segment_start)
+        self.is_forked = False
+        if not is_sure and self._unsure_turns < MAX_UNSURE_TURNS:
+            self._unsure_turns += 1
+            return status.is_leader
+        self._checked_term = term
+        self._unsure_turns = 0
         return True
 
     def _upload_new_batches(self, status: VoterStatus) -> None:
@@ -213,6 +240,7 @@ class LogShipper:
             self._bucket.put(clock_jumps.build_marker_key(self._prefix, status.identity.cluster_id, jump), b"")
         self._put_segment(status, batch.after_zxid, batch.last_zxid, map(data_files.encode_record, batch.payloads))
         self._last_transaction_ms = times_ms[-1]
+        self._last_segment_start = batch.after_zxid
         self._deferred_batch = None
 
     def _put_segment(self, status: VoterStatus, after_zxid: int, last_zxid: int, records: Iterable[bytes]) -> None:
@@ -288,11 +316,15 @@ def _list_lineage_marker_keys(
 def upload_log_tail(
     repository: BackupRepository, reader: CommittedLogReader, identity: ClusterIdentity, server_id: int, last_zxid: int
 ) -> None:
-    """Upload what the bucket lacks of a stopped server's logs, which end with `last_zxid`. Raises UnknownFact."""
+    """Upload what the bucket lacks of a stopped server's logs, which end with `last_zxid`.
+
+    Raises UnknownFact, ForkedStream.
+    """
+    fork_check.require_no_fork(repository, fork_check.LocalHistory(reader, identity, last_zxid), "the log tail is not sent")
     store = repository.store
     prefix = repository.stream_prefix
     with files.os_errors_as_unknown_fact():
-        seek_to_first_unsent(reader, lambda folder, after: sorted(store.list(folder, after).objects.items()), prefix, identity)
+        seek_to_first_unsent(reader, RepositoryBucket(repository).list, prefix, identity)
         while batch := reader.read_batch(last_zxid):
             key = (
                 segments.build_segment_key(prefix, identity, batch.after_zxid, batch.last_zxid, server_id)
@@ -320,7 +352,7 @@ def ship_until_stopped(settings: Settings, buckets: Sequence[SegmentBucket], log
     def ship_to_bucket(bucket_index: int) -> None:
         shipper = LogShipper(buckets[bucket_index], settings, log_with_lock, buckets[0] if bucket_index else None)
         try:
-            _run_shipping_loop(settings, shipper, partial(progress.record_upload, bucket_index), log_with_lock, stop)
+            _run_shipping_loop(settings, shipper, progress, bucket_index, log_with_lock, stop)
         except BaseException:
             stop.set()
             raise
@@ -332,7 +364,12 @@ def ship_until_stopped(settings: Settings, buckets: Sequence[SegmentBucket], log
 
 
 def _run_shipping_loop(
-    settings: Settings, shipper: LogShipper, record_progress: Callable[[int], None], log: LogCallback, stop: Event
+    settings: Settings,
+    shipper: LogShipper,
+    progress: upload_progress.UploadProgress,
+    bucket_index: int,
+    log: LogCallback,
+    stop: Event,
 ) -> None:
     status: VoterStatus | None = None
     query_failed = False
@@ -345,9 +382,14 @@ def _run_shipping_loop(
             log(f"nothing is sent: {error}")
             status = None
             query_failed = True
+        if status is None:
+            shipper.forget_check()
         shipper.max_defer_seconds = 0.0 if stopping else min(HEARTBEAT_INTERVAL_SECONDS, settings.timing.recover_interval)
         if status and shipper.ship_committed(status):
             with suppress(OSError):
-                record_progress(status.zxid)
+                progress.record_upload(bucket_index, status.zxid)
+        if bucket_index == 0:  # both commands of the advice are about the primary bucket
+            with suppress(OSError):
+                upload_progress.record_fork(settings.node.run_dir, shipper.is_forked)
         if stopping:
             return

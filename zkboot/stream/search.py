@@ -16,7 +16,8 @@ from zkboot.backup.repository import BackupRepository, BackupWithManifest
 from zkboot.errors import UsageError, ZkbootError
 from zkboot.stream import clock_jumps, reach
 from zkboot.stream.cutoff_search import Cutoff, find_cutoff
-from zkboot.stream.lineage_markers import find_origin_generation
+from zkboot.stream.fork_markers import ForkedStream
+from zkboot.stream.lineage_markers import find_kept_zxids, find_origin_generation
 from zkboot.stream.point_in_time import (
     LATEST,
     RestoreChain,
@@ -66,7 +67,7 @@ def find_restore_chain(
         raise _make_no_backup_error(repository, listing, restore_point, cluster_id)
     gap_reason = _explain_early_end(repository, stream, chain, restore_point, now)
     warnings = (
-        _describe_replacement(stream, chain),
+        _describe_fork(chain) or _describe_replacement(stream, chain),
         clock_jumps.describe_ambiguity(stream.metadata.jumps, restore_point.timestamp),
         "" if gap_reason else _describe_end_of_generation(stream, chain, restore_point),
     )
@@ -85,6 +86,34 @@ def require_known_epoch(repository: BackupRepository, restore_point: RestorePoin
                 f"{restore_point.text} is of a later epoch than the last transaction in the bucket, 0x{newest_zxid:x}",
                 "check the zxid, and try again in some seconds",
             )
+
+
+def require_members_past(chain: RestoreChain) -> None:
+    """Raise ZkbootError if a fork lies between the chain and the members' data, so that writing from it would mix two pasts."""
+    if _is_still_forked(chain):
+        raise ForkedStream("nothing was done")
+    if warning := _describe_fork(chain):
+        raise ZkbootError(f"nothing was done. {warning}", "`zkboot show PATH --at TIME` still reads a znode of that past")
+
+
+def _is_still_forked(chain: RestoreChain) -> bool:
+    metadata = chain.stream.metadata
+    return max([0, *metadata.forked_generations, *metadata.lineage_markers]) in metadata.forked_generations
+
+
+def _describe_fork(chain: RestoreChain) -> str:
+    """Return a warning if the chain is of the bucket's past of a forked generation, unless a restore has chosen that past."""
+    metadata = chain.stream.metadata
+    forked = [generation for generation in metadata.forked_generations if generation >= chain.generation]
+    if not forked:
+        return ""
+    present = max([*forked, *metadata.lineage_markers])
+    if present not in forked and chain.generation in find_kept_zxids(present, metadata.lineage_markers):
+        return ""
+    return (
+        f"This is the past that the members left in generation {min(forked)}, when they went back to older data. It has none of"
+        " the writes since then (docs/volume-snapshots.md)"
+    )
 
 
 def _find_chain(

@@ -11,7 +11,7 @@ from zkboot.errors import DamagedData
 from zkboot.model import ClusterIdentity, Report
 from zkboot.policy.ranking import lossless_zxids_from_shutdown_reports
 from zkboot.record import json_format
-from zkboot.stream import lineage_markers, segments
+from zkboot.stream import fork_markers, lineage_markers, segments
 
 REPORT_NAME_PATTERN = re.compile(r"last-[0-9]+\.json")
 
@@ -37,7 +37,7 @@ def find_lossless_end_zxids(repository: BackupRepository, identity: ClusterIdent
 
 
 def read_shutdown_reports(repository: BackupRepository, identity: ClusterIdentity) -> list[Report]:
-    """Return a generation's shutdown reports, or none if the bucket shows a later generation. Raises UnknownFact."""
+    """Return a generation's shutdown reports, or none if the bucket shows a later generation or a fork. Raises UnknownFact."""
     store = repository.store
     prefix = repository.stream_prefix
     cluster_id = identity.cluster_id
@@ -47,6 +47,8 @@ def read_shutdown_reports(repository: BackupRepository, identity: ClusterIdentit
         segment.generation for segment in segments.parse_segment_keys(objects.items(), prefix, cluster_id, include_log_tails=True)
     ]
     if max([0, *listed_generations, *lineage_markers.parse_marker_keys(objects, prefix, cluster_id)]) > identity.generation:
+        return []
+    if identity.generation in fork_markers.parse_marker_keys(objects, prefix, cluster_id):
         return []
     try:
         bodies = {

@@ -21,6 +21,24 @@ def write_progress(run_dir: str, zxid: int = 0, uploaded_at: float | None = None
     files.write_atomically(f"{get_progress_folder(run_dir)}/sent.json", versioned_json.dump(document, SCHEMA_VERSION))
 
 
+def record_fork(run_dir: str, is_forked: bool) -> None:
+    """Record whether this node uploads nothing because its generation is forked (`fork_markers`). Raises OSError."""
+    if not is_forked:
+        files.remove_if_exists(_get_fork_path(run_dir))
+    elif not has_recorded_fork(run_dir):
+        files.make_folder(get_progress_folder(run_dir))
+        files.write_atomically(_get_fork_path(run_dir), "")
+
+
+def has_recorded_fork(run_dir: str) -> bool:
+    """Raises OSError."""
+    return files.exists(_get_fork_path(run_dir))
+
+
+def _get_fork_path(run_dir: str) -> str:
+    return f"{get_progress_folder(run_dir)}/forked"
+
+
 class UploadProgress:
     """The progress of several buckets, each with its own thread. The progress file shows the bucket that is furthest behind."""
 

@@ -23,6 +23,8 @@ from zkboot.errors import DamagedData, StaleState, UnknownFact
 from zkboot.restore import stream_continuity
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
+from zkboot.stream import fork_check, log_shipping
+from zkboot.stream.committed_log import AFTER_ALL_ZXIDS
 from zkboot.text import format_size
 from zkboot.upkeep import cold_backup, lease, schedule
 from zkboot.upkeep.node_facts import (
@@ -63,6 +65,7 @@ def create_and_verify_backup(
     Raises StaleState if the lease was lost, DamagedData, UnknownFact. A failed upload leaves no objects.
     """
     require_no_divergence(world, node)
+    require_no_fork(repository, settings, node)
     require_no_better_acls_elsewhere(world, node, log)
     if held_lease.last_upload_key and repository.store.abort_unfinished(held_lease.last_upload_key):
         log("aborted the unfinished upload of an interrupted backup")
@@ -74,6 +77,13 @@ def create_and_verify_backup(
         log(f"backup {manifest.name}, up to 0x{manifest.last:x}: {format_size_and_rate(manifest, manifest.seconds)}")
         verify_and_mark_backup(repository, manifest, node.me.instance_id, log, checksums_only=True)
     return manifest
+
+
+def require_no_fork(repository: BackupRepository, settings: Settings, node: NodeFacts) -> None:
+    """Raise ForkedStream if this node's data is of another past than the stream, because a restore would mix the two."""
+    last_zxid = node.required_zxid if node.required_zxid > 0 else AFTER_ALL_ZXIDS - 1
+    history = fork_check.LocalHistory(log_shipping.open_log_reader(settings), node.identity, last_zxid)
+    fork_check.require_no_fork(repository, history, "no backup is made")
 
 
 def create_hot_backup(

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from tests.lab.sim import streams
 from tests.lab.sim.files import GenerationFile, QuarantineContent, Transaction, client_writes
+from tests.lab.stream import require_no_fork_marker
 from zkboot.backup import manifest as manifests
 from zkboot.backup.manifest import DAMAGED_SUFFIX, MANIFEST_SUFFIX, TARBALL_SUFFIX, VERIFIED_SUFFIX, Manifest, TarballFile
 from zkboot.backup.restore_source import parse_restore_source
@@ -46,6 +47,7 @@ class BackupBucket:
         return self._objects[key][0] if key in self._objects else None
 
     def put(self, key: str, body: bytes) -> None:
+        require_no_fork_marker(key, body)
         self._objects[key] = body, float(int(self._now()))
         self.changes += 1
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 import struct
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator
 from random import Random
 from typing import TYPE_CHECKING
@@ -16,15 +16,17 @@ from typing import TYPE_CHECKING
 from tests.lab.sim.aws import S3
 from tests.lab.sim.ensemble import EPOCH_BITS
 from tests.lab.sim.files import Files, Transaction
+from tests.lab.stream import require_no_fork_marker
 from zkboot.backup.backup_location import stream_prefix_for
 from zkboot.backup.repository import BackupRepository
 from zkboot.backup.restore_source import RestoreSource
 from zkboot.errors import UnknownFact
-from zkboot.model import SERVING_MODES, ClusterIdentity
-from zkboot.stream import committed_log, log_shipping, point_in_time, search, segments
+from zkboot.model import SERVING_MODES, ClusterIdentity, Mode
+from zkboot.stream import clock_jumps, committed_log, log_shipping, point_in_time, search, segments
 from zkboot.stream.committed_log import RecordBatch
 from zkboot.stream.log_shipping import VoterStatus
 from zkboot.zookeeper.file_formats import data_files, transactions
+from zkboot.zxids import counter_of
 
 if TYPE_CHECKING:
     from tests.lab.sim.backups import BackupBucket
@@ -87,12 +89,24 @@ class Tail(committed_log.CommittedLogReader):
         self.reached_zxid = found[-1].zxid
         return RecordBatch(after, self.reached_zxid, tuple(self._payloads(after, found)))
 
+    def read_first_record_from(self, zxid: int) -> data_files.LogEntry | None:
+        log = self._files.log or []
+        index = bisect_left(log, max(zxid, self._files.begins + 1), key=zxid_of)
+        return data_files.LogEntry(log[index].zxid, 0, 0, True, self._pack(*log[index])) if index < len(log) else None
+
+    def skips_to(self, logged_zxid: int, unlogged_zxid: int) -> bool:
+        return counter_of(logged_zxid) == 1 and self._files.begins < unlogged_zxid
+
+    def _pack(self, zxid: int, what: int | ClusterIdentity | None) -> bytes:
+        """Return a transaction with the time at which it was first read, so that all servers have the same bytes."""
+        sim = self._node.sim
+        return pack_payload(zxid, what, sim.backups.stream.times.setdefault((zxid, what), sim.now))
+
     def _payloads(self, before: int, found: Iterable[Transaction]) -> Iterator[bytes]:
-        now = self._node.sim.now
         for zxid, what in found:
             for left_out in range(max(before, zxid >> EPOCH_BITS << EPOCH_BITS) + 1, zxid):
-                yield pack_payload(left_out, None, now)
-            yield pack_payload(zxid, what, now)
+                yield self._pack(left_out, None)
+            yield self._pack(zxid, what)
             before = zxid
 
 
@@ -110,7 +124,7 @@ class Shipper(log_shipping.LogShipper):
 
 
 class Bucket:
-    """One node's way to a bucket (zkboot.stream.log_shipping.SegmentBucket)."""
+    """One node's way to a bucket (zkboot.stream.segment_store.SegmentBucket)."""
 
     bucket = "bucket"
 
@@ -118,9 +132,11 @@ class Bucket:
         self._node, self._random, self._sim, self._objects = node, random, node.sim, objects
 
     def put(self, key: str, body: bytes) -> None:
+        require_no_fork_marker(key, body)
         if not self._node.reaches(S3) or self._objects.refuses_segments or self._random.random() < FAILED_UPLOAD_SHARE:
             raise UnknownFact("s3:PutObject: timeout")
-        if self._objects is not self._sim.backups.objects:  # the oracle counts only what the primary bucket has
+        # The oracle counts only the segments that the primary bucket has.
+        if self._objects is not self._sim.backups.objects or f"/{clock_jumps.MARKER_FOLDER}" in key:
             self._objects.put(key, body)
             return
         (segment,) = segments.parse_segment_keys([(key, 0.0)], stream_prefix_for(self._sim.backups.prefix), key.split("/")[-3])
@@ -136,6 +152,9 @@ class Bucket:
             raise UnknownFact("s3:PutObject: timeout")
         land()
 
+    def get(self, key: str) -> bytes | None:
+        return self._objects.get(key)
+
     def list(self, prefix: str, after: str) -> Iterator[tuple[str, float]]:
         if not self._node.reaches(S3):
             raise UnknownFact("s3:ListBucket: timeout")
@@ -147,9 +166,9 @@ def served_position(node: Node) -> VoterStatus | None:
     process, generation = node.process(), node.files.generation
     if process is None or generation is None or node.files.damaged or not process.is_voter():
         return None
-    if node.sim.ensemble.mode(process) not in SERVING_MODES:
+    if (mode := node.sim.ensemble.mode(process)) not in SERVING_MODES:
         return None
-    return VoterStatus(generation.identity, process.id, process.served, 0, 1)
+    return VoterStatus(generation.identity, process.id, process.served, 0, 1, mode is not Mode.FOLLOWER)
 
 
 def schedule_shipping(sim: Simulation, random: Random, objects: BackupBucket | None = None) -> None:
@@ -164,7 +183,10 @@ def schedule_shipping(sim: Simulation, random: Random, objects: BackupBucket | N
             if shipper is None or boots != node.boots:
                 shipper = Shipper(node, random, objects or sim.backups.objects)
                 shippers[node.id] = node.boots, shipper
-            shipper.ship_committed(found)
+            try:
+                shipper.ship_committed(found)
+            except AssertionError as error:
+                sim.ledger.broken(f"{node.id}: {error}")
         sim.after(SHIP_INTERVAL_SECONDS, turn)
 
     sim.after(SHIP_INTERVAL_SECONDS, turn)
@@ -186,6 +208,7 @@ class StreamOracle:
 
     def __init__(self) -> None:
         self.arrived: dict[int, float] = {}  # by transaction: when its first segment arrived
+        self.times: dict[tuple[int, int | ClusterIdentity | None], float] = {}  # the time that each transaction states
         self._histories: list[list[Transaction]] = []  # the history up to the end of each segment
         self.rests: dict[int, list[Transaction]] = {}  # the logs whose rest a stopped member has sent, by their last zxid
 

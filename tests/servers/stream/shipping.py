@@ -16,6 +16,7 @@ class ShipperBucket:
     def __init__(self, bucket: MemoryBucket) -> None:
         self.bucket = "memory"
         self.put = bucket.put
+        self.get = bucket.get
         self._bucket = bucket
 
     def list(self, prefix: str, after: str) -> Iterator[tuple[str, float]]:

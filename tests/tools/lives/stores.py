@@ -5,7 +5,7 @@ from itertools import count
 from types import SimpleNamespace
 from typing import Any
 
-from tests.lab.stream import MemoryBucket
+from tests.lab.stream import MemoryBucket, require_no_fork_marker
 from zkboot.backup.store import ObjectListing
 from zkboot.errors import DamagedData, UnknownFact
 from zkboot.world import ListingEntry, StoredObject
@@ -70,6 +70,7 @@ class Bucket(MemoryBucket):
         yield content
 
     def put(self, key: str, body: bytes) -> None:
+        require_no_fork_marker(key, body)
         self.delete(key)
         self.objects[key] = body
         self.written[key] = self.clock.time // 1
@@ -88,7 +89,10 @@ class Bucket(MemoryBucket):
         self.objects[key] = self.objects[key][:-9]
 
     def as_segment_bucket(self) -> Any:
-        return SimpleNamespace(bucket=self.name, put=self.put, list=lambda *args: iter(self.list(*args).objects.items()))
+        def list_objects(prefix: str, after: str) -> Iterator[tuple[str, float]]:
+            return iter(self.list(prefix, after).objects.items())
+
+        return SimpleNamespace(bucket=self.name, put=self.put, get=self.objects.get, list=list_objects)
 
 
 class ControlStore:

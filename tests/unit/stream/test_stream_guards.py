@@ -1,7 +1,6 @@
 """Which segments are neither expired nor merged, and what an upload must not take for sent."""
 
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -17,6 +16,7 @@ from zkboot.model import ClusterIdentity
 from zkboot.settings.keys import Aws, Backup, Node, Settings
 from zkboot.stream import compaction, log_shipping, segments, upload_progress
 from zkboot.stream.lineage_markers import LineageMarker, build_marker_key
+from zkboot.stream.segment_store import RepositoryBucket
 
 E1 = 1 << 32
 OWN = ClusterIdentity("c", 1)
@@ -52,9 +52,8 @@ class Voter:
     def __init__(self, folder: Path) -> None:
         self.log = write_log(folder / "version-2", [E1 + 1])
         self.bucket = bucket = TimedBucket(0.0)
-        target: Any = SimpleNamespace(bucket="b", put=bucket.put, list=lambda *where: sorted(bucket.list(*where).objects.items()))
         settings = Settings("test", Aws("b"), Node(data_dir=str(folder)), backup=Backup(prefix=BACKUPS_PREFIX))
-        self.shipper = log_shipping.LogShipper(target, settings, print)
+        self.shipper = log_shipping.LogShipper(RepositoryBucket(make_repository(bucket)), settings, print)
 
     def ship(self, zxid: int, generation: int = 1) -> bool:
         return self.shipper.ship_committed(log_shipping.VoterStatus(OWN._replace(generation=generation), 1, zxid, 0, 3))

@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 
 from tests.lab import zk_data
-from tests.lab.stream import BACKUPS_PREFIX, STREAMS_PREFIX, make_node_backups
-from tests.unit.streams import SETTINGS, cluster_with_two_backups
+from tests.lab.stream import BACKUPS_PREFIX, STREAMS_PREFIX, MemoryBucket, make_node_backups
+from tests.unit.streams import SETTINGS, cluster_with_two_backups, pack_transaction
 from zkboot.errors import UnknownFact
 from zkboot.model import ClusterIdentity
 from zkboot.settings.keys import Node
@@ -16,9 +16,18 @@ from zkboot.stream.committed_log import CommittedLogReader
 E1, SEEDED = 1 << 32, 70_000 << 32
 
 
+def write_log_beyond_stream(folder: Path) -> tuple[MemoryBucket, Path]:
+    """Return a bucket whose stream ends with the 15th transaction, and a log that goes on to the 20th."""
+    cluster = cluster_with_two_backups()[0]
+    log = folder / f"version-2/log.{E1 + 1:x}"
+    log.parent.mkdir()
+    records = [*map(pack_transaction, cluster.history), *map(zk_data.pack_log_entry, range(E1 + 16, E1 + 21))]
+    log.write_bytes(zk_data.LOG_HEADER + b"".join(records))
+    return cluster.bucket, log
+
+
 def test_the_rest_of_a_log_counts_only_for_those_who_name_its_transaction(tmp_path: Path) -> None:
-    bucket = cluster_with_two_backups()[0].bucket
-    zk_data.write_log(tmp_path / "version-2", range(E1 + 1, E1 + 21))
+    bucket = write_log_beyond_stream(tmp_path)[0]
     backups = make_node_backups(bucket, SETTINGS._replace(node=Node(data_dir=str(tmp_path), data_log_dir=str(tmp_path))))
     before = set(bucket.objects)
     assert backups.find_restorable_ending_at("c", E1 + 20) is None
@@ -54,9 +63,9 @@ def test_a_seed_sends_what_the_former_stream_lacks_and_hardly_more(tmp_path: Pat
 
 
 def test_a_damaged_log_does_not_count_as_uploaded(tmp_path: Path) -> None:
-    log = zk_data.write_log(tmp_path / "version-2", range(E1 + 1, E1 + 21))
+    bucket, log = write_log_beyond_stream(tmp_path)
     entry = zk_data.pack_log_entry(E1 + 18)
     log.write_bytes(log.read_bytes().replace(entry, entry.replace(b"transaction", b"transection")))
     settings = SETTINGS._replace(node=Node(data_dir=str(tmp_path), data_log_dir=str(tmp_path)))
     with pytest.raises(UnknownFact):
-        make_node_backups(cluster_with_two_backups()[0].bucket, settings).upload_log_tail(ClusterIdentity("c", 1), 2, E1 + 20)
+        make_node_backups(bucket, settings).upload_log_tail(ClusterIdentity("c", 1), 2, E1 + 20)
