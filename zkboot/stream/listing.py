@@ -23,6 +23,11 @@ class StreamMetadata(NamedTuple):
     forked_generations: frozenset[int] = frozenset()
 
     @property
+    def is_forked_now(self) -> bool:
+        """Whether the newest generation is forked, so that an operator has yet to choose a past."""
+        return max([0, *self.forked_generations, *self.lineage_markers]) in self.forked_generations
+
+    @property
     def committed(self) -> list[Position]:
         """The transactions with which backups end, and from which later generations began."""
         markers = (marker for marker in self.lineage_markers.values() if marker.parent_generation)

@@ -142,8 +142,7 @@ class LogShipper:
                     return False
                 self._upload_new_batches(status)
         except ForkedStream as fork:
-            if not self.is_forked:
-                self._log(str(fork))
+            self._log(str(fork))
             self.is_forked = True
             return False
         except ZkbootError as error:

@@ -90,15 +90,10 @@ def require_known_epoch(repository: BackupRepository, restore_point: RestorePoin
 
 def require_members_past(chain: RestoreChain) -> None:
     """Raise ZkbootError if a fork lies between the chain and the members' data, so that writing from it would mix two pasts."""
-    if _is_still_forked(chain):
+    if chain.stream.metadata.is_forked_now:
         raise ForkedStream("nothing was done")
     if warning := _describe_fork(chain):
         raise ZkbootError(f"nothing was done. {warning}", "`zkboot show PATH --at TIME` still reads a znode of that past")
-
-
-def _is_still_forked(chain: RestoreChain) -> bool:
-    metadata = chain.stream.metadata
-    return max([0, *metadata.forked_generations, *metadata.lineage_markers]) in metadata.forked_generations
 
 
 def _describe_fork(chain: RestoreChain) -> str:
@@ -107,8 +102,8 @@ def _describe_fork(chain: RestoreChain) -> str:
     forked = [generation for generation in metadata.forked_generations if generation >= chain.generation]
     if not forked:
         return ""
-    present = max([*forked, *metadata.lineage_markers])
-    if present not in forked and chain.generation in find_kept_zxids(present, metadata.lineage_markers):
+    markers = metadata.lineage_markers
+    if not metadata.is_forked_now and chain.generation in find_kept_zxids(max(markers), markers):
         return ""
     return (
         f"This is the past that the members left in generation {min(forked)}, when they went back to older data. It has none of"
