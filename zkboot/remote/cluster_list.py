@@ -6,8 +6,8 @@ from typing import NamedTuple
 from zkboot.aws.session import get_shared_clients, translate_aws_errors
 from zkboot.monitoring.metrics import CLUSTER_DIMENSION, NAMESPACE
 from zkboot.remote import cluster_health, discovery
-from zkboot.remote.cluster_facts import (
-    MAX_METRICS_AGE_SECONDS,
+from zkboot.remote.current_metrics import MAX_METRICS_AGE_SECONDS
+from zkboot.remote.instance_facts import (
     BestEffortCalls,
     fetch_ec2_descriptions,
     fetch_image_versions,

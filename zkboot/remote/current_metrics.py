@@ -11,6 +11,7 @@ from typing import Any
 Metrics = Mapping[str, Any]  # one document of `zkboot.monitoring.metrics`, with its "Time"
 
 MIN_OVERDUE_SECONDS = 90.0
+MAX_METRICS_AGE_SECONDS = 180.0  # older metrics are not read, unless timing.recover_interval is longer than a minute
 
 
 def compute_overdue_seconds(recover_interval: float) -> float:

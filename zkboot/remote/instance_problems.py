@@ -11,7 +11,7 @@ from zkboot.errors import ZkbootError
 from zkboot.model import ReasonCode
 from zkboot.remote import console, health_reasons
 from zkboot.remote.causes import summarize_cause
-from zkboot.remote.cluster_facts import MAX_METRICS_AGE_SECONDS
+from zkboot.remote.current_metrics import MAX_METRICS_AGE_SECONDS
 from zkboot.remote.fact_types import ClusterFacts, GroupInstance
 from zkboot.text import format_duration
 

@@ -6,7 +6,7 @@ from zkboot.errors import UsageError, ZkbootError
 from zkboot.model import GenerationState, Report
 from zkboot.monitoring.notices import Notice
 from zkboot.policy.ranking import candidates_in_quarantine, candidates_on_disk, sort_newest_first
-from zkboot.remote.cluster_facts import MAX_METRICS_AGE_SECONDS
+from zkboot.remote.current_metrics import MAX_METRICS_AGE_SECONDS
 from zkboot.remote.fact_types import ClusterFacts, GroupInstance
 
 

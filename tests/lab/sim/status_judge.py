@@ -29,7 +29,7 @@ from zkboot.model import SERVING_MODES, Action, Mode
 from zkboot.monitoring import metrics_collector
 from zkboot.record import json_format
 from zkboot.record import store as records
-from zkboot.remote import cluster_facts
+from zkboot.remote import cluster_facts, current_metrics, instance_facts
 from zkboot.remote.fact_types import ClusterFacts, GroupInstance, ScalingActivity, SuspendedProcess
 
 if TYPE_CHECKING:
@@ -141,7 +141,7 @@ class StatusJudge:
                 "", f"{m.instance_id}/metrics", int((m.sent_at + m.skew) * 1000), json.dumps(m.document), int(at * 1000)
             )
             for at, m in self._log_group
-            if at <= now and m.sent_at + m.skew >= now - cluster_facts.MAX_METRICS_AGE_SECONDS
+            if at <= now and m.sent_at + m.skew >= now - current_metrics.MAX_METRICS_AGE_SECONDS
         )
         record = sim.ledger.record
         if record and record.origin:
@@ -150,7 +150,7 @@ class StatusJudge:
             CLUSTER,
             now,
             sim.fleet.desired,
-            tuple(cluster_facts.add_metrics(instances, events, now, INTERVAL_SECONDS)),
+            tuple(instance_facts.add_metrics(instances, events, now, INTERVAL_SECONDS)),
             record,
             pause.read_pause(sim.bucket, CLUSTER),
             suspended_processes=tuple(SuspendedProcess(sim.settings.aws.group, name) for name in sorted(sim.fleet.suspended)),

@@ -14,7 +14,7 @@ from tests.lab.schema import parse_and_validate
 from zkboot.aws.cloudwatch_logs import LogGroup, StoredLogEvent
 from zkboot.model import Report, ReportedState
 from zkboot.record import store
-from zkboot.remote import cluster_facts, console, discovery, recovery_facts, rollout_wait
+from zkboot.remote import cluster_facts, console, discovery, fact_types, instance_facts, recovery_facts, rollout_wait
 from zkboot.remote.request import Request
 from zkboot.tls.tls_stages import TlsStage
 
@@ -56,13 +56,13 @@ def test_a_zone_in_place_of_a_region_is_named(region: StackRegion) -> None:
 
 
 def test_only_a_living_member_with_other_settings_holds_up_tls(region: StackRegion, monkeypatch: pytest.MonkeyPatch) -> None:
-    living = [cluster_facts.GroupInstance(name, "a", "InService") for name in ("i-1", "i-2")]
+    living = [fact_types.GroupInstance(name, "a", "InService") for name in ("i-1", "i-2")]
     stages = {"i-1": TlsStage.TLS_ONLY, "i-2": TlsStage.PLAIN, "i-3": TlsStage.PLAIN}
     reports = {
         name: Report(name, "", ReportedState.DATA, IDENTITY, 1, 1, DATA, (), desired_tls_stage=stage)
         for name, stage in stages.items()
     }
-    monkeypatch.setattr(cluster_facts, "_load_living_instances", lambda *_: living)
+    monkeypatch.setattr(cluster_facts, "load_living_instances", lambda *_: living)
     monkeypatch.setattr(store, "read_record", lambda *_: (RECORD, ""))
     monkeypatch.setattr(store, "read_reports", lambda *_: reports)
     facts = cluster_facts.gather_cluster_facts(discovery.load_cluster_settings(CLUSTER, None, {"zookeeper.tls": "on"}))
@@ -149,8 +149,8 @@ def test_an_image_is_named_with_its_versions(region: StackRegion) -> None:
     ec2, versions = region.client("ec2"), {"version": "0.8.0", "zookeeper": "3.9.7", "java": "21"}
     image = ec2.register_image(Name="zkboot")["ImageId"]
     ec2.create_tags(Resources=[image], Tags=[{"Key": f"zkboot:{key}", "Value": value} for key, value in versions.items()])
-    named = cluster_facts.fetch_image_versions(
-        discovery.build_aws_settings(None), {image, "ami-foreign"}, cluster_facts.BestEffortCalls(strict=True)
+    named = instance_facts.fetch_image_versions(
+        discovery.build_aws_settings(None), {image, "ami-foreign"}, instance_facts.BestEffortCalls(strict=True)
     )
     assert named == {image: f"0.8.0 (ZooKeeper 3.9.7, Java 21, {image})", "ami-foreign": "ami-foreign"}
 
@@ -161,13 +161,11 @@ def test_only_a_long_launch_without_any_log_message_is_called_silent(
 ) -> None:
     now, ages = time.time(), {"i-silent": 900, "i-logs": 900, "i-young": 30, "i-reports": 900}
     launching = [
-        cluster_facts.GroupInstance(name, "a", "Pending:Wait", metrics={"Time": now, "Quorum": 0} if name == "i-reports" else {})
+        fact_types.GroupInstance(name, "a", "Pending:Wait", metrics={"Time": now, "Quorum": 0} if name == "i-reports" else {})
         for name in ages
     ]
-    launches = tuple(
-        cluster_facts.ScalingActivity(f"Launching {name}", "InProgress", "", now - age) for name, age in ages.items()
-    )
-    monkeypatch.setattr(cluster_facts, "_load_living_instances", lambda *_: launching)
+    launches = tuple(fact_types.ScalingActivity(f"Launching {name}", "InProgress", "", now - age) for name, age in ages.items())
+    monkeypatch.setattr(cluster_facts, "load_living_instances", lambda *_: launching)
     monkeypatch.setattr(cluster_facts, "_fetch_activities_newest_first", lambda *_: launches)
     monkeypatch.setattr(console, "summarize_console", lambda _, instance: "its console")
     # The emulator ignores the prefix of a stream's name.

@@ -9,7 +9,7 @@ import pytest
 from tests.lab.group import Group
 from tests.lab.laptop import CLUSTER, open_stack_region, run_zkboot_cli
 from tests.lab.programs import require_program, run_program
-from zkboot.remote import cluster_facts, discovery, rollout_wait
+from zkboot.remote import cluster_facts, discovery, instance_facts, rollout_wait
 
 
 @pytest.fixture
@@ -52,7 +52,7 @@ def test_only_a_terminated_instance_is_named_and_only_if_no_member_runs(zk: Grou
     assert list(read_commands()) == list(read_commands("--json")) == [first]
     facts = cluster_facts.gather_cluster_facts(discovery.load_cluster_settings(CLUSTER, None, {}))
     assert f"--instance-id {first}`" in rollout_wait.describe_what_remains(facts)
-    monkeypatch.setattr(cluster_facts, "fetch_ec2_descriptions", lambda *_: {})
+    monkeypatch.setattr(instance_facts, "fetch_ec2_descriptions", lambda *_: {})
     assert read_commands() == {}
 
 

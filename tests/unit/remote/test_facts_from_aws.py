@@ -16,7 +16,7 @@ from zkboot.aws import operator_mode
 from zkboot.aws.cloudwatch_logs import LogGroup, StoredLogEvent
 from zkboot.errors import EXIT_USAGE, EXIT_WAITING, UnknownFact, UsageError
 from zkboot.model import Claim, GenerationState, RollingRestart
-from zkboot.remote import cluster_facts, cluster_warnings, console, member_selection, recovery_facts
+from zkboot.remote import cluster_facts, cluster_warnings, console, instance_facts, member_selection, recovery_facts
 from zkboot.remote.fact_types import (
     ClusterFacts,
     Ec2Description,
@@ -48,7 +48,7 @@ def instance(name: str = "i-1", **fields: Any) -> GroupInstance:
 
 
 def facts_after(*events: StoredLogEvent, interval: float = 60, **fields: Any) -> ClusterFacts:
-    return ClusterFacts("orders", NOW, 1, tuple(cluster_facts.add_metrics([instance(**fields)], events, NOW, interval)))
+    return ClusterFacts("orders", NOW, 1, tuple(instance_facts.add_metrics([instance(**fields)], events, NOW, interval)))
 
 
 def test_a_crash_loop_is_told_until_the_server_was_seen_serving_twice() -> None:
@@ -94,7 +94,7 @@ def test_the_instances_of_both_groups_are_told_apart() -> None:
         return {"AutoScalingGroupName": name, "LaunchTemplate": template, "Instances": instances}
 
     groups = [group("orders", "2", old="1", new="2"), group("orders.observers", "$Latest", watching="1")]
-    listed = [(member.id, member.outdated, member.may_vote) for member in cluster_facts.list_group_instances(groups)]
+    listed = [(member.id, member.outdated, member.may_vote) for member in instance_facts.list_group_instances(groups)]
     assert listed == [("old", True, True), ("new", False, True), ("watching", False, False)]
 
 
@@ -158,9 +158,9 @@ def test_a_disrupted_zone_hides_no_instance_of_another_zone(monkeypatch: pytest.
             search=lambda _: [(name, "stopped", "ami-1", datetime.now(UTC)) for name in request["InstanceIds"]]
         )
 
-    answer_for_aws(monkeypatch, cluster_facts, get_paginator=lambda _: SimpleNamespace(paginate=paginate))
-    members, best_effort = [instance(f"i-{zone}", zone=zone) for zone in "abc"], cluster_facts.BestEffortCalls(strict=True)
-    described = cluster_facts.fetch_ec2_descriptions(Aws("bucket"), ["orders"], members, best_effort)
+    answer_for_aws(monkeypatch, instance_facts, get_paginator=lambda _: SimpleNamespace(paginate=paginate))
+    members, best_effort = [instance(f"i-{zone}", zone=zone) for zone in "abc"], instance_facts.BestEffortCalls(strict=True)
+    described = instance_facts.fetch_ec2_descriptions(Aws("bucket"), ["orders"], members, best_effort)
     assert {name: found.state for name, found in described.items()} == {"i-a": "stopped", "i-c": "stopped"}
     assert len(best_effort.failures) == 1
 
@@ -190,10 +190,10 @@ def test_the_reports_are_read_only_if_instances_should_run_and_no_leader_is_know
 
 
 def test_the_metrics_of_a_member_that_sends_seldom_are_read_far_enough_back(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(cluster_facts, "LogGroup", lambda *_: Events([sent(250, SERVES)]))
-    monkeypatch.setattr(cluster_facts, "fetch_ec2_descriptions", lambda *_: {"i-1": Ec2Description("running")})
+    monkeypatch.setattr(instance_facts, "LogGroup", lambda *_: Events([sent(250, SERVES)]))
+    monkeypatch.setattr(instance_facts, "fetch_ec2_descriptions", lambda *_: {"i-1": Ec2Description("running")})
     settings = Settings("orders", Aws("bucket"), timing=Timing(recover_interval=300))
-    (member,) = cluster_facts._load_living_instances(settings, [instance()], NOW, cluster_facts.BestEffortCalls(strict=True))
+    (member,) = instance_facts.load_living_instances(settings, [instance()], NOW, instance_facts.BestEffortCalls(strict=True))
     assert member.serves
 
 
@@ -291,7 +291,7 @@ def test_a_confirmed_restore_counts_until_it_fails_or_reaches_the_record(
 @pytest.mark.parametrize("strict", [True, False])
 @pytest.mark.parametrize("is_permanent", [True, False])
 def test_a_failed_call_is_named_and_only_a_lasting_refusal_ends_a_strict_command(strict: bool, is_permanent: bool) -> None:
-    best_effort, ends_command = cluster_facts.BestEffortCalls(strict), strict and is_permanent
+    best_effort, ends_command = instance_facts.BestEffortCalls(strict), strict and is_permanent
     error = UnknownFact("no answer")
     error.exit_code = EXIT_USAGE if is_permanent else EXIT_WAITING
     with pytest.raises(UnknownFact) if ends_command else nullcontext(), best_effort():

@@ -21,7 +21,7 @@ from zkboot.loop.pause import Pause
 from zkboot.model import GenerationState, Report, ReportedState
 from zkboot.monitoring import metrics_collector
 from zkboot.policy.table import ROWS
-from zkboot.remote import cluster_facts, cluster_health, member_selection, recovery_facts, rollout_wait
+from zkboot.remote import cluster_facts, cluster_health, instance_facts, member_selection, recovery_facts, rollout_wait
 from zkboot.remote.fact_types import ClusterFacts, GroupInstance, SuspendedProcess
 from zkboot.settings.keys import Aws, Node, Settings
 
@@ -47,7 +47,7 @@ def gather(*sent: Sent, reported: str = "", **fields: dict[str, Any]) -> Cluster
         for n, history in enumerate(sent, 1)
         for age, metrics in history.items()
     ]
-    members = cluster_facts.add_metrics([i for i in instances if i.state != "terminated"], events, NOW, 60)
+    members = instance_facts.add_metrics([i for i in instances if i.state != "terminated"], events, NOW, 60)
     record = RECORD._replace(members={n: MEMBERS[n] for n in (1, 2, 3)})
     reports = {
         f"i-{n}": Report(f"i-{n}", "", ReportedState.DATA, IDENTITY, int(n), 1, DATA, (), modified=NOW if n in reported else 0)
@@ -374,7 +374,7 @@ def test_a_node_that_waits_sends_its_metrics_before_they_are_overdue(tmp_path: P
 def test_auto_scalings_health_is_read() -> None:
     instance = {"InstanceId": "i-1", "AvailabilityZone": "a", "LifecycleState": "InService"}
     group = {"AutoScalingGroupName": "g", "Instances": [instance | {"HealthStatus": h} for h in ("Healthy", "Unhealthy")]}
-    assert [member.unhealthy for member in cluster_facts.list_group_instances([group])] == [False, True]
+    assert [member.unhealthy for member in instance_facts.list_group_instances([group])] == [False, True]
 
 
 @pytest.mark.parametrize("is_listed", (True, False))
