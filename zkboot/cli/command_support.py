@@ -184,7 +184,6 @@ def summarize_cycle(cycle: "CycleResult") -> "CycleOutcome":
 
     observation = cycle.observation
     decision = cycle.decision
-    termination_timeout = observation.termination_timeout if observation else 0.0
     return CycleOutcome(
         decision.row,
         decision.action,
@@ -195,9 +194,7 @@ def summarize_cycle(cycle: "CycleResult") -> "CycleOutcome":
         code=decision.code or (ReasonCode.BLOCKED if cycle.blocker else ReasonCode.NONE),
         detail=decision.detail or cycle.blocker,
         choices=decision.choices,
-        heals_by_itself=decision.heals_by_itself,
         keeps_hosts=bool(decision.hosts_to_keep),
-        termination_timeout=0.0 if isinstance(termination_timeout, Unknown) else termination_timeout,
     )
 
 

@@ -149,7 +149,6 @@ class Decision(NamedTuple):
     has_warning: bool = False  # the reason has a warning, so it is printed although the node is healthy
     has_advice: bool = False  # the reason of this wait names a command already
     hosts_to_keep: tuple[str, ...] = ()  # the ids of dead hosts whose termination hooks this cycle extends
-    heals_by_itself: bool = False  # a released field, and a key of the metrics; never set, because no fact proves a recovery
 
 
 def append_choices(message: str, choices: Sequence[str], is_halt: bool, one_a_line: bool = False) -> str:

@@ -59,9 +59,7 @@ class CycleOutcome(NamedTuple):
     code: str = ""  # this field and the following ones come from the cycle's decision
     detail: str = ""
     choices: tuple[str, ...] = ()
-    heals_by_itself: bool = False
     keeps_hosts: bool = False
-    termination_timeout: float = 0.0  # of the termination hook, if the cycle has read it
 
     @property
     def fields(self) -> dict[str, object]:
@@ -69,10 +67,7 @@ class CycleOutcome(NamedTuple):
         fields: dict[str, object] = {"Decision": self.action, "Row": self.row, "Version": __version__}
         if self.reason:
             fields |= {"Reason": self.reason, "RecordUnknown": self.record_unknown}
-            fields |= {"Code": self.code, "Detail": self.detail, "Choices": self.choices}
-            fields |= {"HealsByItself": self.heals_by_itself, "KeepsHosts": self.keeps_hosts}
-        if self.termination_timeout:
-            fields["TerminationTimeout"] = self.termination_timeout
+            fields |= {"Code": self.code, "Detail": self.detail, "Choices": self.choices, "KeepsHosts": self.keeps_hosts}
         return fields
 
 

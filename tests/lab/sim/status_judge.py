@@ -113,7 +113,6 @@ class StatusJudge:
     def _collect_metrics(self, node: Node, result: CycleResult | None) -> dict[str, Any]:
         """Return the fields of `metrics_collector.publish_metrics` that say whether the node serves, and why not."""
         outcome = summarize_cycle(result) if result else metrics_collector.HEALTHY_OUTCOME
-        outcome = outcome._replace(termination_timeout=outcome.termination_timeout * self._stretch)
         ensemble, process, node_state = self._sim.ensemble, node.process(), cast(NodeStateFields, node.files.notes)
         mode = ensemble.mode(process) if process else Mode.NONE
         quorum = metrics_collector.judge_quorum(outcome, mode in SERVING_MODES, node_state)
