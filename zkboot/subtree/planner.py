@@ -81,6 +81,7 @@ def make_past_subtree_reader(
     restore_point = restore_point_parser.parse_restore_point(before)
     cluster_id = read_cluster_id(world, settings)
     restore_chain = search.find_restore_chain(repository, restore_point, cluster_id)
+    search.require_members_past(restore_chain)
     search.require_known_epoch(repository, restore_point, restore_chain)
     read_newest = partial(caveats.read_newest_subtree, repository, cluster_id)
 

@@ -15,7 +15,7 @@ from zkboot.errors import StaleState, UnknownFact, ZkbootError
 from zkboot.history import command_marks
 from zkboot.history.printed_commands import format_restore_command
 from zkboot.history.session_selection import select_session
-from zkboot.stream import search
+from zkboot.stream import fork_markers, search
 from zkboot.stream.point_in_time import LATEST
 from zkboot.subtree import live_znodes
 from zkboot.subtree.deletion import DeletionTarget, Survey
@@ -36,6 +36,8 @@ def find_bucket_problem(session: Session, repository: BackupRepository) -> str:
         return f"it is unknown whether this change can be undone: {error.problem}"
     except ZkbootError as error:
         return f"this change cannot be undone, unless you first run `zkboot backup`: {error.problem}"
+    if chain.stream.metadata.is_forked_now:
+        return f"this change cannot be undone, because {fork_markers.FORK_PROBLEM}"
     if chain.age_seconds > MAX_BUCKET_AGE_SECONDS:
         return (
             f"the undo may bring back only the state of {format_duration(chain.age_seconds)} ago, which is the newest in the"

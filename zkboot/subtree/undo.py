@@ -63,6 +63,7 @@ def compare_with_found_znodes(
         identity = session.read_identity()
     listings = _list_until_uploaded(repository, cluster_id, request.before, live_zxid)
     for chain in listings:
+        search.require_members_past(chain)
         if not chain.gap_reason:
             break
     search.require_known_epoch(repository, request.before, chain)
