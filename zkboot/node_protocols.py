@@ -123,8 +123,8 @@ class DiskApi(Protocol):
     def repair_torn_logs(self) -> bool:
         """Repair logs that a full disk has torn, and return whether a log was repaired. The server must be stopped."""
 
-    def rewrite_files(self, identity: ClusterIdentity, server_id: int, served_zxid: int) -> None:
-        """Write the missing small files of a running server's data folder again. A generation file keeps its identity and id.
+    def rewrite_files(self, identity: ClusterIdentity, server_id: int, configuration: Configuration, served_zxid: int) -> None:
+        """Write the missing small files of a running server again. An existing generation file or configuration stays valid.
 
         From now on, the disk counts as damaged as long as its snapshots and logs end before `served_zxid`.
         """

@@ -26,6 +26,7 @@ from tests.lab.stream_checks import list_stored_segments
 
 long = pytest.mark.long
 SMALL_FILES = ("myid", "zkboot.json", "zkboot-load", "version-2/*Epoch")
+CONFIGURATION = "../../etc/zookeeper/zoo.cfg*"
 SNAPSHOTS, LOGS = "version-2/snapshot.*", "version-2/log.*"
 
 
@@ -42,6 +43,15 @@ def delete_everywhere(zk: Group, patterns: Iterable[str], setting: str = "data_d
     found = [path for machine in zk.living for pattern in patterns for path in folder_of(machine, setting).glob(pattern)]
     assert found
     delete(found)
+
+
+def delete_and_read_status(zk: Group, patterns: Iterable[str]) -> str:
+    """Delete the files, and return a follower's `status` from before any repair. It must say that the server serves."""
+    with without_health_probes(*zk.living):
+        delete_everywhere(zk, patterns)
+        shown = zk.followers()[0].zkboot("status").stdout
+    assert ", follower; disk: " in shown and "does not serve" not in shown
+    return shown
 
 
 def plan_of(machine: Machine) -> dict[str, str]:
@@ -94,16 +104,19 @@ def assert_all_goes_on(zk: Group, ledger: Ledger, generation: int) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("patterns", [SMALL_FILES, *(pytest.param((name,), marks=long) for name in SMALL_FILES)], ids=" ".join)
+@pytest.mark.parametrize(
+    "patterns",
+    [
+        pytest.param((*SMALL_FILES, CONFIGURATION), id="all"),
+        *(pytest.param((pattern,), id=pattern, marks=long) for pattern in (*SMALL_FILES, CONFIGURATION)),
+    ],
+)
 def test_small_files_are_written_again_and_no_server_stops(zk: Group, patterns: tuple[str, ...]) -> None:
     generation = read_cluster_record(zk)["generation"]
     with assert_no_write_lost(zk) as ledger:
         wait_until_reported(zk)
         servers = [machine.server_pid for machine in zk.living]
-        with without_health_probes(*zk.living):
-            delete_everywhere(zk, patterns)
-            shown = zk.followers()[0].zkboot("status").stdout
-        assert ", follower; disk: " in shown and "does not serve" not in shown
+        delete_and_read_status(zk, patterns)
         wait_until_repaired(zk)
         assert [machine.server_pid for machine in zk.living] == servers
         assert_all_goes_on(zk, ledger, generation)
@@ -125,7 +138,7 @@ def test_the_members_get_their_data_back_one_after_the_other(zk: Group, patterns
     generation = read_cluster_record(zk)["generation"]
     with assert_no_write_lost(zk) as ledger:
         wait_until_reported(zk)
-        delete_everywhere(zk, patterns)
+        assert "next cycle (row 6, healthy)" not in delete_and_read_status(zk, patterns)
         wait_until_repaired(zk)
         assert_all_goes_on(zk, ledger, generation)
 
@@ -218,14 +231,3 @@ def test_an_only_member_never_starts_without_the_writes_of_its_deleted_log(regio
     only.reboot()
     wait_for_log_line(only, "halted: ", region)
     assert nobody_serves(zk)
-
-
-@long
-def test_servers_without_their_configuration_files_are_not_stopped(region: Region) -> None:
-    zk = region.group(size=3)
-    zk.wait_serving(3)
-    with assert_no_write_lost(zk):
-        wait_until_reported(zk)
-        delete_everywhere(zk, ["zoo.cfg*"], "conf_dir")
-        for machine in zk.living:
-            assert machine.status()["server"]["mode"] in ("leader", "follower")

@@ -33,7 +33,7 @@ def rewrite_files(context: ActionContext) -> None:
     """Write the small files of the running server again. If its log is deleted, note how far the server has served."""
     view, address = context.view, context.this_instance.address
     identity = identity_of_running_server(view)
-    assert identity is not None and view.own_server_id is not None
+    assert identity is not None and view.own_server_id is not None and view.quorum is not None
     served_zxid = 0
     if context.observation.server.has_deleted_log:
         stats = context.world.server.query_stats(frozenset({address}))[address]
@@ -41,7 +41,7 @@ def rewrite_files(context: ActionContext) -> None:
             raise StaleState("the server, whose transaction log was deleted, has just stopped serving; checking again")
         served_zxid = stats.zxid
     with step("rewrite files"):
-        context.world.disk.rewrite_files(identity, view.own_server_id, served_zxid)
+        context.world.disk.rewrite_files(identity, view.own_server_id, view.quorum.configuration, served_zxid)
 
 
 def quarantine_damaged_data(context: ActionContext) -> str:

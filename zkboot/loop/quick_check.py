@@ -79,7 +79,7 @@ def run_quick_check(settings: Settings) -> str:
             tcp_timeouts.apply_to_quorum_connections(settings)
         if why_full_check_needed(facts) or facts.server_stats is None:
             return ""
-        if deleted_files.list_missing_rewritable_files(settings.node.data_dir) or not _probe_health_and_save(settings, facts):
+        if deleted_files.list_missing_rewritable_files(settings.node) or not _probe_health_and_save(settings, facts):
             return ""
         if _have_closed_ports_changed(settings, facts):
             return ""

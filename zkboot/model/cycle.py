@@ -106,7 +106,7 @@ class Action(StrEnum):
     REPLACE = "replace"  # ask Auto Scaling to replace this instance
     ROLLING_RESTART = "rolling restart"  # stop a healthy server, as the next of a rolling restart
     REPAIR_LOG = "mend"  # repair a torn transaction log
-    REWRITE_FILES = "rewrite files"  # write the small files of a running server's data folder again
+    REWRITE_FILES = "rewrite files"  # write the deleted small files of a running server again
     QUARANTINE = "archive"  # move the data of a damaged disk into quarantine
 
 

@@ -65,7 +65,7 @@ class ServerProcess(NamedTuple):
     io_bytes: int = 0  # how many bytes the process has read and written
     out_of_memory: bool = False  # the process has ended because it ran out of memory
     unresponsive: bool = False  # the process runs, but did not answer `srvr` in time; the mode is then NONE
-    missing_files: tuple[str, ...] = ()  # the small files that the running server's data folder lacks, and zkboot can write
+    missing_files: tuple[str, ...] = ()  # the running server's small files that are missing, and that zkboot can write again
     has_deleted_log: bool = False  # the process writes into a transaction log that was deleted
 
 

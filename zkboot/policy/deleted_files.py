@@ -1,4 +1,4 @@
-"""The decision of a member whose server serves on, although files of its data folder were deleted.
+"""The decision of a member whose server serves on, although some of its files were deleted.
 
 The small files are written again in place. Snapshots and logs cannot be, so their loss is damage, and `member` lets the members
 join again one after the other.
@@ -32,7 +32,7 @@ def identity_of_running_server(view: ClusterView) -> ClusterIdentity | None:
 
 def rewrite_files(view: ClusterView) -> Decision:
     server = view.observation.server
-    findings = [f"its data folder lacks {', '.join(server.missing_files)}: written again"] if server.missing_files else []
+    findings = [f"it has lost {', '.join(server.missing_files)}: written again"] if server.missing_files else []
     if server.has_deleted_log:
         findings.append("its transaction log was deleted: the disk is marked as damaged")
     return make_decision(Action.REWRITE_FILES, f"server {view.own_server_id} serves, but {'; '.join(findings)}")

@@ -177,7 +177,7 @@ ROWS = name_rows(
             NODE_IS_MEMBER,
             SERVER_SERVES,
             (
-                "its data folder lacks `myid`, `zkboot.json` or `version-2`, or its transaction log is newly found deleted",
+                "`myid`, `zkboot.json`, `version-2` or `zoo.cfg` is missing, or its transaction log is newly found deleted",
                 lambda view: deleted_files.must_rewrite_files(view),
             ),
             (

@@ -136,13 +136,15 @@ class NodeDisk:
                 > 0
             )
 
-    def rewrite_files(self, identity: ClusterIdentity, server_id: int, served_zxid: int) -> None:
+    def rewrite_files(self, identity: ClusterIdentity, server_id: int, configuration: Configuration, served_zxid: int) -> None:
         with files.os_errors_as_unknown_fact():
             self._require_data_folders()
             generation = GenerationFile.read(self._data_dir) or GenerationFile(identity, server_id, seeded=False)
             files.make_folder(f"{self._data_dir}/version-2")
             generation._replace(served_zxid=max(served_zxid, generation.served_zxid)).write(self._data_dir)
             self._rewrite_missing_myid()
+            if not files.exists(dynamic_config.zoo_cfg_path(self._conf_dir)):
+                dynamic_config.write_committed(self._conf_dir, configuration)  # the next start writes the rest of zoo.cfg
 
     def _rewrite_missing_myid(self) -> None:
         """Write myid again from the generation file. No server starts without myid."""

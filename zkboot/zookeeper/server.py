@@ -58,7 +58,7 @@ class NodeServer:
                 mode=mode or Mode.NONE,
                 io_bytes=self._service.total_io_bytes(),
                 unresponsive=mode is None,
-                missing_files=deleted_files.list_missing_rewritable_files(node.data_dir),
+                missing_files=deleted_files.list_missing_rewritable_files(node),
                 has_deleted_log=deleted_files.includes_deleted_log(open_paths, node.log_dir),
             )
 

@@ -203,7 +203,7 @@ class NodeDisk:
             files.damaged = files.torn = False
         return mended
 
-    def rewrite_files(self, identity: ClusterIdentity, server_id: int, served_zxid: int) -> None:
+    def rewrite_files(self, identity: ClusterIdentity, server_id: int, configuration: Configuration, served_zxid: int) -> None:
         raise AssertionError("the simulation deletes no files of a running server")
 
     def quarantine_data(self) -> QuarantineEntry | None:

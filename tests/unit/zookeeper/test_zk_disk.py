@@ -297,9 +297,9 @@ def test_a_start_writes_a_missing_myid_again(folders: Folders) -> None:
 def test_a_disk_is_damaged_until_it_has_what_its_server_served_from_a_deleted_log(folders: Folders) -> None:
     fill(folders)
     assert FULL.data is not None
-    folders.disk.rewrite_files(OLD, 1, FULL.data.zxid + 1)
+    folders.disk.rewrite_files(OLD, 1, THREE, FULL.data.zxid + 1)
     (folders.data / "myid").unlink()
-    folders.disk.rewrite_files(OLD, 1, 0)
+    folders.disk.rewrite_files(OLD, 1, THREE, 0)
     disk = folders.disk.inspect()
     assert (disk.state, disk.why) == (DiskState.DAMAGED, "its transaction log was deleted while the server ran")
     write_snapshot(folders.data / "version-2", FULL.data.zxid + 1)

@@ -9,15 +9,18 @@ import re
 from collections.abc import Iterable
 
 from zkboot import files
+from zkboot.settings.keys import Node
 
-# zkboot can write these again while the server runs. At each election, the server writes its epoch files into `version-2`.
-REWRITABLE_FILES = ("myid", "zkboot.json", "version-2")
 OPEN_LOG_PATTERN = re.compile(r".*/version-2/(log\.[0-9a-f]+)( \(deleted\))?")  # the target of a link in /proc/PID/fd
 
 
-def list_missing_rewritable_files(data_dir: str) -> tuple[str, ...]:
-    """Return the `REWRITABLE_FILES` that the data folder lacks. Raises OSError."""
-    return tuple(name for name in REWRITABLE_FILES if not files.exists(f"{data_dir}/{name}"))
+def list_missing_rewritable_files(node: Node) -> tuple[str, ...]:
+    """Return the names of the missing files that zkboot can write again while the server runs. Raises OSError.
+
+    The folder `version-2` counts too, because the server writes its epoch files there at each election.
+    """
+    folders = {"myid": node.data_dir, "zkboot.json": node.data_dir, "version-2": node.data_dir, "zoo.cfg": node.conf_dir}
+    return tuple(name for name, folder in folders.items() if not files.exists(f"{folder}/{name}"))
 
 
 def includes_deleted_log(open_paths: Iterable[str], log_dir: str) -> bool:
