@@ -563,6 +563,10 @@ COMMON_RULES = {
     common_rules.halt_if_cluster_moved: (
         "If the cluster has moved, or if this cluster is a rehearsal, the node halts instead of a reseed or restore."
     ),
+    common_rules.halt_if_stream_forked: (
+        "If the members have gone back to older data, so that the stream has another past, the node halts instead of a reseed or "
+        "restore."
+    ),
     lost_acls.contain_lost_acls: (
         "A new member that has lost ACLs stays out of service while another member may have them, unless a voter is down. A "
         "leader that cannot read an ACL restarts, if the other voters are a quorum. Otherwise lost ACLs only add a warning."
