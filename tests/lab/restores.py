@@ -8,6 +8,9 @@ from tests.lab.group import Group
 from tests.lab.machines import Machine
 from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, assert_no_write_lost
 from tests.lab.survivors import list_ledger_znodes
+from zkboot.subtree import writer
+from zkboot.subtree.diff import SubtreePlan
+from zkboot.subtree.live_ensemble import LiveEnsemble
 
 CONFIRM = ("--confirm", "zk")
 
@@ -62,3 +65,9 @@ def lose_all_disks(zk: Group) -> None:
         machine.wipe_disk()
     for machine in zk.living:
         machine.power_on()
+
+
+def write_subtree_plan(ensemble: LiveEnsemble, plan: SubtreePlan) -> None:
+    """Write a plan as `restore --path` does without --session."""
+    with ensemble.open_session() as session:
+        writer.write_plan(session, writer.PlanWriter(plan, ensemble.max_transaction_bytes, ensemble.capacity), print)

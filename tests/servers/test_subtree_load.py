@@ -8,8 +8,9 @@ from pathlib import Path
 import pytest
 
 from tests.lab import ensemble
+from tests.lab.restores import write_subtree_plan
 from tests.lab.servers import PASSWORD, Machine, open_machines
-from zkboot.subtree import diff, live_ensemble, live_znodes, server_load, writer
+from zkboot.subtree import diff, live_ensemble, live_znodes, server_load
 from zkboot.subtree.diff import THROWAWAY_CHILD as EMPTY
 from zkboot.zookeeper.protocol import client_session
 
@@ -55,7 +56,7 @@ def test_a_table_with_high_counters_comes_back(
         )
         with ensemble.client(followers[0].address, 30) as other:
             other.create("/lock", ephemeral=True)
-            writer.apply_subtree_plan(living, plan, print)
+            write_subtree_plan(living, plan)
             growth = max(*heaps, measure_live_heap(leader)) - heaps[0] - 20 * len(LARGE.data)
             print(f"{server_load.describe_cost(plan)} The leader's heap grew by {growth >> 20} MiB besides the data.")
             assert growth <= capacity.heap_bytes / 10

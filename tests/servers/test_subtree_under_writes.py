@@ -11,13 +11,14 @@ from kazoo.exceptions import NoAuthError
 from kazoo.security import OPEN_ACL_UNSAFE, make_digest_acl
 
 from tests.lab import ensemble
+from tests.lab.restores import write_subtree_plan
 from tests.lab.servers import PASSWORD, Machine, open_machines
 from zkboot.backup import progress
 from zkboot.cli import subtree_output
 from zkboot.errors import EndedBySignal, StaleState, UsageError, ZkbootError
 from zkboot.operator.preconditions import CommandRefused
 from zkboot.stream import point_in_time
-from zkboot.subtree import deletion, live_znodes, planner, reversal, writer
+from zkboot.subtree import deletion, live_znodes, planner, reversal
 from zkboot.subtree.diff import PlannedChange, SubtreePlan
 from zkboot.subtree.live_ensemble import LiveEnsemble
 from zkboot.subtree.planner import PastSubtree, validate_path
@@ -95,7 +96,7 @@ def test_a_deleted_subtree_is_back_as_it_was_and_nothing_else_changed(server: Ma
         before = tree(server)
         plan = compare(server, then, "/configs/app")
         assert plan.creations[0].path == "/configs" and not plan.data_changes + plan.deletions
-        writer.apply_subtree_plan(living(server, SMALL), plan, print)
+        write_subtree_plan(living(server, SMALL), plan)
         after = tree(server)
         assert lasting(after, "/configs/app") == lasting(then, "/configs/app")
         assert after["/configs"].data == b"above"
@@ -130,12 +131,12 @@ def test_what_came_later_stays_or_goes_and_changed_data_and_acls_are_back(server
         app.set_acls("/limits", OPEN_ACL_UNSAFE)
         app.create("/limits/new/deep", b"2", makepath=True)
         app.create("/limits/held/lock", b"", ephemeral=True, makepath=True)
-        writer.apply_subtree_plan(living(server), compare(server, then, "/limits"), print)
+        write_subtree_plan(living(server), compare(server, then, "/limits"))
         assert app.get("/limits")[0] == b"10" and app.get_acls("/limits")[0] == [OWNER]
         assert app.exists("/limits/new/deep")
         plan = compare(server, then, "/limits", delete_newer=True)
         assert plan.kept_paths == ("/limits/held",), "a client's session needs it"
-        writer.apply_subtree_plan(living(server), plan, print)
+        write_subtree_plan(living(server), plan)
         assert sorted(app.get_children("/limits")) == ["held", "old"]
 
 
@@ -149,7 +150,6 @@ def test_a_client_that_is_faster_wins_and_nothing_is_written(server: Machine, ag
         app.delete(f"{top}/a")
         app.delete(f"{top}/b")
         app.create(f"{top}/b", b"new")
-        app.set_acls(top, [OWNER])
         plan = compare(server, then, top)
         assert [change.path for change in plan.ordered_changes] == [f"{top}/b", f"{top}/a"]
         if again != "changed":
@@ -160,7 +160,7 @@ def test_a_client_that_is_faster_wins_and_nothing_is_written(server: Machine, ag
             app.set(f"{top}/b", b"newest")
         before = tree(server)
         with pytest.raises(StaleState, match=f"{top}/b was changed by a client meanwhile: nothing was done"):
-            writer.apply_subtree_plan(living(server), plan, print)
+            write_subtree_plan(living(server), plan)
         assert lasting(tree(server), "") == lasting(before, ""), "ACLs and data are those of the clients"
 
 
@@ -191,17 +191,46 @@ def test_no_number_is_drawn_twice_not_even_while_the_command_is_interrupted(serv
         then = tree(server)
         app.delete("/drawn")
         said = " ".join(subtree_output.describe_side_effects(compare(server, then, "/drawn")))
-        assert "begin again at 0" in said and "This takes 51 writes" in said and "50 of these writes" in said
+        assert "1 of these writes give" in said and "This takes 52 writes" in said and "50 of these writes" in said
         for _ in range(2):
             with pytest.raises(EndedBySignal) as ended, progress.call_on_progress(end):
-                writer.apply_subtree_plan(living(server, SMALL), compare(server, then, "/drawn"), print)
+                write_subtree_plan(living(server, SMALL), compare(server, then, "/drawn"))
             assert "may not create children of /drawn yet" in ended.value.remaining_work
             with pytest.raises(NoAuthError):
                 app.create("/drawn/n-", sequence=True)
-        assert compare(server, then, "/drawn").counter_increment_count == 23, "each run continues the one before"
-        writer.apply_subtree_plan(living(server, SMALL), compare(server, then, "/drawn"), print)
+        assert compare(server, then, "/drawn").counter_increment_count == 21, "each run continues the one before"
+        write_subtree_plan(living(server, SMALL), compare(server, then, "/drawn"))
         assert compare(server, then, "/drawn").is_empty and not app.get_children("/drawn")
-        assert app.create("/drawn/n-", sequence=True) == "/drawn/n-0000000025"
+        assert app.create("/drawn/n-", sequence=True) == "/drawn/n-0000000025" and app.exists("/drawn").version == 1
+
+
+def test_a_second_run_opens_the_parent_above_its_path(server: Machine) -> None:
+    def end() -> None:
+        raise EndedBySignal(2)
+
+    with client(server) as app:
+        for _ in range(25):
+            app.delete(app.create("/above/queue/n-", sequence=True, makepath=True))
+        app.create("/above/queue/settings", b"old")
+        then = tree(server)
+        app.delete("/above", recursive=True)
+        with pytest.raises(EndedBySignal), progress.call_on_progress(end):
+            write_subtree_plan(living(server), compare(server, then, "/above/queue/settings"))
+        write_subtree_plan(living(server), compare(server, then, "/above/queue/settings"))
+        assert app.create("/above/queue/n-", sequence=True) == "/above/queue/n-0000000026"
+
+
+def test_right_acls_stay_if_a_client_stops_the_restore(server: Machine) -> None:
+    with client(server) as app:
+        app.create("/opened/job", makepath=True)
+        then = tree(server)
+        for path in ("/opened", "/opened/job"):
+            app.set_acls(path, [OWNER])
+        plan = compare(server, then, "/opened")
+        app.delete("/opened/job")
+        with pytest.raises(StaleState, match="deleted by a client meanwhile: 1 of 2 writes are done"):
+            write_subtree_plan(living(server), plan)
+        assert app.get_acls("/opened")[0] == OPEN_ACL_UNSAFE
 
 
 def test_past_data_is_never_readable_under_a_later_acl_not_even_if_the_command_is_interrupted(server: Machine) -> None:
@@ -218,7 +247,7 @@ def test_past_data_is_never_readable_under_a_later_acl_not_even_if_the_command_i
             app.set_acls(path, OPEN_ACL_UNSAFE)
         for _ in range(3):  # each run is ended after its first request
             with pytest.raises(EndedBySignal), progress.call_on_progress(end):
-                writer.apply_subtree_plan(living(server), compare(server, then, "/secrets"), print)
+                write_subtree_plan(living(server), compare(server, then, "/secrets"))
             for path in paths:
                 with suppress(NoAuthError):
                     assert stranger.get(path)[0] == b"public"
@@ -269,7 +298,7 @@ def test_the_run_that_finishes_a_deletion_also_prints_the_undo_of_its_beginning(
 def test_a_parent_with_a_long_path_counts_in_requests_that_the_server_takes(server: Machine) -> None:
     path = "/" + "long" * 200
     then = {path: Znode(b"", ANYBODY, Stat(0, 0, 0, 0, 0, 1500, 0, 0, 0))}
-    writer.apply_subtree_plan(living(server), compare(server, then, path), print)
+    write_subtree_plan(living(server), compare(server, then, path))
     with client(server) as app:
         assert app.create(f"{path}/n-", sequence=True) == f"{path}/n-0000001500"
 
@@ -283,8 +312,8 @@ def test_a_former_state_comes_back_if_its_quota_allows_it(server: Machine) -> No
         app.delete("/full/old")
         app.create("/full/new")
         with pytest.raises(ZkbootError, match="/full/old, because a hard quota is exceeded: nothing was done; raise the quota"):
-            writer.apply_subtree_plan(living(server), compare(server, then, "/full"), print)
-        writer.apply_subtree_plan(living(server), compare(server, then, "/full", delete_newer=True), print)
+            write_subtree_plan(living(server), compare(server, then, "/full"))
+        write_subtree_plan(living(server), compare(server, then, "/full", delete_newer=True))
         assert app.get_children("/full") == ["old"]
 
 
@@ -300,7 +329,7 @@ def test_a_refusal_that_lasts_names_its_cause(server: Machine) -> None:
         app.create("/taken", ephemeral=True)
         for path, (znode, next_step) in cases.items():
             with pytest.raises(ZkbootError, match=f"nothing was done; {next_step}"):
-                writer.apply_subtree_plan(living(server), compare(server, {path: znode}, path), print)
+                write_subtree_plan(living(server), compare(server, {path: znode}, path))
 
 
 def test_the_answer_names_a_znode_that_did_not_exist(server: Machine) -> None:

@@ -262,15 +262,21 @@ def make_logger(options: argparse.Namespace) -> cycle_log.DeduplicatingLogger:
 
 
 def confirm_with_cluster_name(
-    options: argparse.Namespace, settings: Settings, effect: str, plan: str = "", last_zxid: int | None = None
+    options: argparse.Namespace,
+    settings: Settings,
+    effect: str,
+    plan: str = "",
+    last_zxid: int | None = None,
+    until_zxid: int | None = None,
 ) -> None:
     """Ask the operator for the cluster's name. Raises UsageError if another name was typed.
 
     For an operator on another machine, the command runs twice (`zkboot.remote.request`). The second run restores to the same
-    `last_zxid`. It must arrive at the same `plan`, or at the same `effect` if there is no plan.
+    `last_zxid`, and an undo ends at the same `until_zxid`. It must arrive at the same `plan`, or at the same `effect`
+    if there is no plan.
     """
     if operator := getattr(options, "operator", None):
-        operator.confirm(effect, plan or effect, last_zxid)
+        operator.confirm(effect, plan or effect, last_zxid, until_zxid)
         return
     typed = options.confirm
     if not typed and sys.stdin.isatty():

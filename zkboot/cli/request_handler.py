@@ -36,6 +36,9 @@ from zkboot.settings.keys import Settings
 from zkboot.text import escape_unprintable
 from zkboot.zookeeper.data import node_state_file
 
+# The operator's machine sends the digest of a plan back as it is, in any version. So the digest also carries the end of an undo.
+UNTIL_SEPARATOR = " until "
+
 
 class ConfirmationNeeded(BaseException):
     """The command has reached its confirmation prompt and ends there. The exception's argument is the question to send back."""
@@ -80,9 +83,9 @@ class RemoteOperatorSession(io.StringIO):
             for line in filter(None, text.splitlines()):
                 metrics_collector.send_to_journal(escape_unprintable(line), "zkboot", INFO_PRIORITY)
 
-    def confirm(self, effect: str, plan: str, last_zxid: int | None) -> None:
+    def confirm(self, effect: str, plan: str, last_zxid: int | None, until_zxid: int | None = None) -> None:
         """Raise `ConfirmationNeeded` in the first run. In the second run, require the plan that the operator has confirmed."""
-        digest = hashlib.sha256(plan.encode()).hexdigest()
+        digest = hashlib.sha256(plan.encode()).hexdigest() + (f"{UNTIL_SEPARATOR}{until_zxid:#x}" if until_zxid else "")
         if not self._request.plan:
             raise ConfirmationNeeded(ConfirmationQuestion(effect, digest, "" if last_zxid is None else hex(last_zxid + 1)))
         if digest != self._request.plan:
@@ -116,6 +119,8 @@ def handle_request(answer_options: Namespace, parse: Callable[[list[str]], Names
         options.before = request.before
     elif request.before:  # unlike --before, `end` includes the log tails that members uploaded at shutdown
         options.end = request.before
+    if until := request.plan.partition(UNTIL_SEPARATOR)[2]:
+        options.until = until
     read_only = document is SsmDocument.LOOK
     execute = partial(_execute_and_fit_output, options, request, settings, read_only)
     try:

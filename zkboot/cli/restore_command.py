@@ -78,7 +78,13 @@ def _refuse_empty_variables(options: Namespace) -> None:
         " and end with :delete, :set or :setAcl for only that kind of change",
         action="append",
     ),
-    option("--until ZXID", "with --session: take back no change after this transaction; default: all changes up to now"),
+    option("--until ZXID", "with --session: take back no change after this transaction; default: all changes up to the list"),
+    option(
+        "--only PATTERN",
+        "with --session: take back only the changes of the matching znodes and of those below them; * stands for any part of one"
+        " name, as in '/tenants/*/plan'",
+        action="append",
+    ),
     option(
         "--delete-newer",
         "with --path: also delete the znodes that were created after the restore point, and with --session only those that these"
@@ -98,7 +104,7 @@ def _refuse_empty_variables(options: Namespace) -> None:
     on_member=MemberExecution(
         SsmDocument.RESCUE,
         "--latest --before --adopt-cluster-id --from --as-of --of --path --delete-newer --reuse-numbers --dry-run --confirm"
-        " --rehearsal --planned-move --clients-stay-here --replace-live --abort --session --until",
+        " --rehearsal --planned-move --clients-stay-here --replace-live --abort --session --until --only",
         applies_to=lambda options: options.to is None,
         check_options=_refuse_empty_variables,
     ),
@@ -111,13 +117,16 @@ def restore(options: Namespace) -> int:
     restore, and writes the differences into the ensemble. Ephemeral znodes do not come back: the command names them, and you must
     restart their clients.
 
-    With --session, the command takes back only what these sessions have changed there, and keeps everybody else's work. A znode
-    that somebody else has changed since stays as it is, and the command names it. `zkboot history` prints such a command for each
-    writer. Without --session, the whole subtree goes back in time, also with the writes of applications.
+    With --session, the command is an undo: it takes back only what these sessions have changed there, and keeps everybody else's
+    work. A znode that somebody else has changed since, or changes meanwhile, stays as it is, and the command names it. `zkboot
+    history` prints such a command for each writer. The undo ends with what is left, and the command for that.
 
-    If a client changes one of the listed znodes meanwhile, the command stops. Up to 1 MB is written in one transaction. A larger
-    subtree is written in parts, and the parts that are already written stay if the command stops. A second run continues the
-    first. The exit code is 1 if a restored znode is a container now, or has another TTL, so that the server will delete it.
+    Without --session, the whole subtree goes back in time, also with the writes of applications. If a client changes one of the
+    listed znodes meanwhile, the command then stops.
+
+    Up to 1 MB is written in one transaction. A larger subtree is written in parts, and the parts that are already written stay if
+    the command stops. A second run continues the first. The exit code is 1 if a restored znode is a container now, or has another
+    TTL, so that the server will delete it. It is also 1 if an undo restores nothing, because of later writes.
 
     Without --path, the command replaces all data of the ensemble by a backup and the stream of transactions after it. It first
     verifies both, and shows the restore point: the last transaction to be restored, and its time. Then every running member stops

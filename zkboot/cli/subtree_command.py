@@ -14,30 +14,30 @@ from zkboot.cli.command_support import (
     report_nothing_done_on_signal,
 )
 from zkboot.cli.typed_times import fix_restore_point
-from zkboot.errors import EXIT_DONE, UsageError
+from zkboot.errors import EXIT_DONE, UsageError, ZkbootError
 from zkboot.history import restore_point_parser
 from zkboot.settings.keys import Settings
 from zkboot.text import quote_for_shell
 
 if TYPE_CHECKING:
+    from zkboot.backup.repository import BackupRepository
     from zkboot.history.session_selection import SessionSelection
     from zkboot.subtree.live_ensemble import LiveEnsemble
     from zkboot.subtree.planner import SubtreeComparison
-    from zkboot.zookeeper.protocol.client_session import Session
 
 
 def parse_selection_options(options: Namespace) -> "SessionSelection | None":
-    """Raise UsageError rather than ignore --session or --until, because the restore would then take back everybody's writes."""
+    """Raise UsageError rather than ignore one of these flags, because the restore would then take back good writes."""
     from zkboot.history.session_selection import parse_selection
 
-    if options.session is None and options.until is None:
+    if options.session is None and options.until is None and options.only is None:
         return None
     if options.session is None or options.path is None:
         raise UsageError(
-            "nothing was done, because --session needs --path, and --until needs both",
+            "nothing was done, because --session needs --path, and --until and --only need both",
             "`zkboot history PATH --below` prints the whole command",
         )
-    return parse_selection(options.session, options.until)
+    return parse_selection(options.session, options.until, options.only or ())
 
 
 def _advise_on_named_backup(options: Namespace, settings: Settings) -> str:
@@ -63,23 +63,8 @@ def _advise_on_named_backup(options: Namespace, settings: Settings) -> str:
     )
 
 
-def _compare_subtree(options: Namespace, settings: Settings, path: str) -> "tuple[LiveEnsemble, SubtreeComparison]":
-    from zkboot.subtree import live_ensemble, planner, undo
-
-    world, repository = build_world(settings), open_backup_buckets(settings).primary
-    ensemble = live_ensemble.LiveEnsemble.from_settings(world, settings)
-    if selection := parse_selection_options(options):
-        before = restore_point_parser.parse_restore_point(options.before)
-        request = undo.UndoRequest(path, before, selection, options.delete_newer, options.reuse_numbers)
-        cluster_id = planner.read_cluster_id(world, settings)
-        return ensemble, undo.compare_with_found_znodes(ensemble, repository, cluster_id, request)
-    read_past = planner.make_past_subtree_reader(world, repository, settings, options.before, path)
-    return ensemble, planner.compare_with_past(ensemble, read_past, path, options.delete_newer, options.reuse_numbers)
-
-
 def restore_subtree(options: Namespace, settings: Settings) -> int:
-    from zkboot.cli import subtree_output
-    from zkboot.subtree import planner, reversal, writer
+    from zkboot.subtree import planner
 
     if options.name:
         raise UsageError("--path needs --before, and takes no backup's name", _advise_on_named_backup(options, settings))
@@ -94,35 +79,86 @@ def restore_subtree(options: Namespace, settings: Settings) -> int:
             f" `zkboot show {quote_for_shell(options.path)} --at NAME` with a name that `zkboot backups` lists",
         )
     path = planner.validate_path(options.path)
+    if selection := parse_selection_options(options):
+        return _undo(options, settings, path, selection)
+    return _move_back_in_time(options, settings, path)
+
+
+def _move_back_in_time(options: Namespace, settings: Settings, path: str) -> int:
+    from zkboot.cli import subtree_output
+    from zkboot.subtree import live_ensemble, planner, reversal, writer
+
     with report_nothing_done_on_signal():
-        ensemble, comparison = _compare_subtree(options, settings, path)
-    fix_restore_point(options, comparison.past.last_zxid)
-    print_text_or_json(options, comparison, subtree_output.format_comparison, subtree_output.format_comparison_json)
+        world, repository = build_world(settings), open_backup_buckets(settings).primary
+        ensemble = live_ensemble.LiveEnsemble.from_settings(world, settings)
+        read_past = planner.make_past_subtree_reader(world, repository, settings, options.before, path)
+        comparison = planner.compare_with_past(ensemble, read_past, path, options.delete_newer, options.reuse_numbers)
+    _print_plan(options, comparison)
     if options.dry_run:
         return EXIT_DONE
-    if comparison.plan.is_empty:
+    plan, log = comparison.plan, make_logger(options)
+    if plan.is_empty:
         planner.require_lasting(comparison)
         return EXIT_DONE
-    paths = [
-        [operation.path for operation in operations]
-        for operations in (
-            comparison.plan.creations,
-            comparison.plan.data_changes,
-            comparison.plan.acl_changes,
-            comparison.plan.deletions,
-        )
-    ]
-    log = make_logger(options)
-    with report_nothing_done_on_signal(), ensemble.open_session() as session:
-        if problem := reversal.find_bucket_problem(session, open_backup_buckets(settings).primary):
-            log(f"WARNING: {problem}")
-    effect = "writes this into the ensemble, which keeps serving"
-    confirm_with_cluster_name(options, settings, effect, f"{comparison.past.last_zxid} {paths}", comparison.past.last_zxid)
-
-    def print_undo(session: "Session") -> None:
-        log(reversal.begin_restore(session, path, comparison.plan, has_stream=settings.backup.stream != "off"))
-
-    writer.apply_subtree_plan(ensemble, comparison.plan, log, print_undo)
+    paths = [[one.path for one in changes] for changes in (plan.creations, plan.data_changes, plan.acl_changes, plan.deletions)]
+    _confirm(options, settings, ensemble, repository, comparison.past.last_zxid, str(paths))
+    with reversal.open_reversible_session(ensemble, repository, comparison, log) as session:
+        writer.write_plan(session, writer.PlanWriter(plan, ensemble.max_transaction_bytes, ensemble.capacity), log)
     planner.require_lasting(comparison)
     log(subtree_output.describe_result(comparison))
     return EXIT_DONE
+
+
+def _undo(options: Namespace, settings: Settings, path: str, selection: "SessionSelection") -> int:
+    from zkboot.cli import undo_output
+    from zkboot.subtree import live_ensemble, planner, reversal, undo
+
+    before = restore_point_parser.parse_restore_point(options.before)
+    request = undo.UndoRequest(path, before, selection, options.delete_newer, options.reuse_numbers)
+    with report_nothing_done_on_signal():
+        world, repository = build_world(settings), open_backup_buckets(settings).primary
+        ensemble = live_ensemble.LiveEnsemble.from_settings(world, settings)
+        run = undo.Undo(ensemble, repository, planner.read_cluster_id(world, settings), request)
+    _print_plan(options, run.comparison)
+    if options.dry_run:
+        return EXIT_DONE
+    log, selection = make_logger(options), run.request.selection
+    if not run.comparison.plan.is_empty:
+        _confirm(options, settings, ensemble, repository, run.comparison.past.last_zxid, str(selection), selection.until_zxid)
+        if not (options.confirm or getattr(options, "operator", None)):  # the question may have been open for minutes
+            with report_nothing_done_on_signal():
+                run.compare_again()
+        with reversal.open_reversible_session(ensemble, repository, run.comparison, log) as session:
+            run.write(session, log)
+        print_text_or_json(options, run.comparison, undo_output.format_conflicts, undo_output.format_conflicts_json)
+    elif run.comparison.conflicts and not run.comparison.has_earlier_run:
+        raise ZkbootError(f"nothing was restored: {undo_output.describe_later_writes(run.comparison, run.request)}")
+    for sentence in undo_output.describe_end(run.comparison, run.request):
+        log(sentence)
+    planner.require_lasting(run.comparison)
+    return EXIT_DONE
+
+
+def _print_plan(options: Namespace, comparison: "SubtreeComparison") -> None:
+    from zkboot.cli import subtree_output
+
+    fix_restore_point(options, comparison.past.last_zxid)
+    print_text_or_json(options, comparison, subtree_output.format_comparison, subtree_output.format_comparison_json)
+
+
+def _confirm(
+    options: Namespace,
+    settings: Settings,
+    ensemble: "LiveEnsemble",
+    repository: "BackupRepository",
+    last_zxid: int,
+    essentials: str,
+    until_zxid: int | None = None,
+) -> None:
+    from zkboot.subtree import reversal
+
+    with report_nothing_done_on_signal(), ensemble.open_session() as session:
+        if problem := reversal.find_bucket_problem(session, repository):
+            make_logger(options)(f"WARNING: {problem}")
+    effect = "writes this into the ensemble, which keeps serving"
+    confirm_with_cluster_name(options, settings, effect, f"{last_zxid} {essentials}", last_zxid, until_zxid)

@@ -1,14 +1,13 @@
-"""What `zkboot restore --path` prints: its plan, as text and as JSON, and its last line."""
+"""What `zkboot restore --path` prints: its plan, as text and as JSON. The end of an undo is in `undo_output`."""
 
 import json
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
 
-from zkboot.history.printed_commands import format_restore_command
 from zkboot.subtree import server_load
+from zkboot.subtree.conflicts import describe_later_writers, format_wider_undo
 from zkboot.subtree.diff import SubtreePlan
 from zkboot.subtree.planner import SubtreeComparison, advise_on_kind, describe_restore_point
-from zkboot.subtree.session_changes import Conflict
-from zkboot.text import escape_unprintable, format_time, quote_for_shell
+from zkboot.text import escape_unprintable, format_time
 from zkboot.zookeeper.file_formats.znode_tree import Znode
 
 MAX_LINES_PER_LIST = 20  # --json prints all lines
@@ -33,16 +32,17 @@ def format_comparison(comparison: SubtreeComparison) -> str:
             for counter in plan.counter_advances
         ],
         "keep": list(plan.kept_paths),
-        "do not touch": [f"{one.path} ({one.later_change} since): {advise_on_conflict(one)}" for one in comparison.conflicts],
+        "do not touch": describe_conflicts(advise_on_conflicts(comparison)),
+        "leave alone": [f"{path} ({reason})" for path, reason in comparison.exempt_paths.items()],
+        "cannot restore the version of": [
+            f"{path} ({version:,} then, 0 now)" for path, version in comparison.lost_versions.items()
+        ],
         "cannot restore the kind of": [change.describe() for change in comparison.kind_changes],
         "cannot restore the ACLs of": [f"{path} (they are lost or doubtful in the backup)" for path in comparison.kept_acl_paths],
         "leave out": [f"{path} (ephemeral, of session {session})" for path, session in comparison.missing_ephemerals],
     }
     lines = [f"{comparison.path} {_describe_target(comparison)}, compared with now:"]
-    for action, paths in lists.items():
-        lines += [f"  {action} {escape_unprintable(path)}" for path in paths[:MAX_LINES_PER_LIST]]
-        if len(paths) > MAX_LINES_PER_LIST:
-            lines.append(f"  {action} {len(paths) - MAX_LINES_PER_LIST} more (--json shows all)")
+    lines += format_lists(lists)
     counts = (
         f"{len(plan.creations)} to create, {len(plan.data_changes) + len(plan.acl_changes)} to change, "
         f"{len(plan.deletions)} to delete"
@@ -64,25 +64,33 @@ def format_comparison(comparison: SubtreeComparison) -> str:
     return "\n".join([*lines, *describe_side_effects(plan), counts])
 
 
-def advise_on_conflict(conflict: Conflict) -> str:
-    """Return how to overwrite the later change too, without a loss of other work that the sentence does not name."""
-    path = quote_for_shell(conflict.path)
-    if conflict.own_zxid:
-        return f"the same session did that; to take back its later changes too, repeat this with --until {conflict.own_zxid:#x}"
-    if not conflict.before_zxid:
-        return f"to delete it anyway{', with all its children' * conflict.takes_more}, run `zkboot delete {path}`"
-    if conflict.takes_more:
-        show = f"zkboot show {path} --before {conflict.before_zxid:#x}"
-        return f"to overwrite it, read the former version with `{show}`, and write it with your own client"
-    return f"to overwrite it, run `{format_restore_command(conflict.path, conflict.before_zxid)}`"
+def format_lists(lists: Mapping[str, Sequence[str]]) -> Iterator[str]:
+    for action, paths in lists.items():
+        yield from (f"  {action} {escape_unprintable(path)}" for path in paths[:MAX_LINES_PER_LIST])
+        if len(paths) > MAX_LINES_PER_LIST:
+            yield f"  {action} {len(paths) - MAX_LINES_PER_LIST} more (--json shows all)"
+
+
+def advise_on_conflicts(comparison: SubtreeComparison) -> dict[str, str]:
+    """Return for each conflict what has happened, and how to overwrite that too."""
+    advice = {}
+    for conflict in comparison.conflicts:
+        command = comparison.selection and format_wider_undo([conflict], comparison.selection)
+        way = f"; to take back those changes too, here and below, run `{command}`" if command else ""
+        advice[conflict.path] = f"{conflict.later_change} since, by {describe_later_writers([conflict])}{way}"
+    return advice
+
+
+def describe_conflicts(advice_by_path: Mapping[str, str]) -> list[str]:
+    return [f"{path} ({advice})" for path, advice in advice_by_path.items()]
 
 
 def describe_side_effects(plan: SubtreePlan) -> Iterator[str]:
     """Yield the sentences about what will not be as it was, and about the cost."""
-    if any(change.past and change.past.stat.version for change in plan.creations):
-        yield "The versions of created znodes begin again at 0: restart clients that remember a version."
     if not plan.is_empty:
         yield server_load.describe_cost(plan)
+    if plan.version_write_count:
+        yield f"{plan.version_write_count:,} of these writes give the created znodes their former versions."
     if plan.counter_advances:
         yield (
             f"{2 * plan.counter_increment_count:,} of these writes raise counters, and each fires the watches on that parent's"
@@ -91,11 +99,11 @@ def describe_side_effects(plan: SubtreePlan) -> Iterator[str]:
 
 
 def describe_result(comparison: SubtreeComparison) -> str:
-    """Return the last line of a restore that has written its plan."""
-    when = _describe_target(comparison)
+    """Return the last line of a restore without --session that has written its plan."""
+    when = describe_restore_point(comparison.past)
     missing = ["the kinds or ACLs that the plan names"] if comparison.kind_changes or comparison.kept_acl_paths else []
-    if comparison.conflicts:
-        missing.append(f"the znodes that were written again since, which the plan names ({len(comparison.conflicts):,})")
+    if comparison.lost_versions:
+        missing.append(f"the versions that the plan names ({len(comparison.lost_versions):,})")
     if comparison.missing_ephemerals:
         missing.append(
             f"the ephemeral znodes that the plan names ({len(comparison.missing_ephemerals):,}): restart their clients"
@@ -121,7 +129,9 @@ def format_comparison_json(comparison: SubtreeComparison) -> str:
             "delete": [change.path for change in plan.deletions],
             "count_on": {counter.path: counter.past for counter in plan.counter_advances},
             "keep": plan.kept_paths,
-            "conflicts": {conflict.path: advise_on_conflict(conflict) for conflict in comparison.conflicts},
+            "conflicts": advise_on_conflicts(comparison),
+            "leave_alone": dict(comparison.exempt_paths),
+            "lost_versions": dict(comparison.lost_versions),
             "stream_warning": comparison.stream_warning or None,
             "keep_acls": comparison.kept_acl_paths,
             "missing_ephemerals": dict(comparison.missing_ephemerals),

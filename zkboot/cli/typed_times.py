@@ -35,7 +35,7 @@ def check_times(options: Namespace) -> None:
         time_parser.parse_time(options.as_of)
     for name in TIME_OPTIONS:
         text = getattr(options, name, None) or ""
-        if name == "at" and BACKUP_NAME_PATTERN.fullmatch(text):
+        if (name == "at" and BACKUP_NAME_PATTERN.fullmatch(text)) or (name, options.command) == ("until", "restore"):
             continue
         with suppress(UsageError):  # the command itself refuses the other flags' values
             if reading := _describe_reading(text):

@@ -55,11 +55,12 @@ def read_subtree_at(
     path: str,
     depth: SubtreeDepth = SubtreeDepth.ALL,
     branch: str = "/",
+    watch: Callable[[Iterator[log_blocks.LogBlock]], Iterator[log_blocks.LogBlock]] = iter,
 ) -> Subtree:
     """Return the subtree at the chain's end, ready for later transactions. Raises DamagedData, UnknownFact."""
-    tree = read_subtree_from_backup(repository, chain.manifest, path, depth, branch)
+    tree = read_subtree_from_backup(repository, chain.manifest, path, depth, branch, watch)
     with replay.advise_earlier_point():
-        for block in chain.stream.read_blocks(chain.spans):
+        for block in watch(chain.stream.read_blocks(chain.spans)):
             for record in block.find_records_containing(tree.relevant_byte_patterns):
                 tree.apply_transaction(record, "the stream")
     return tree

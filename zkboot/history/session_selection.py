@@ -1,15 +1,19 @@
-"""Whose changes `restore --path` takes back: the values of `--session` and `--until`, as typed and as `history` prints them."""
+"""Whose changes `restore --path` takes back: the values of `--session`, `--until` and `--only`, as typed and as printed."""
 
 import re
 from bisect import bisect_right
 from collections.abc import Collection, Iterable
+from fnmatch import fnmatchcase
 from itertools import groupby
 from typing import NamedTuple
 
 from zkboot.errors import UsageError
+from zkboot.text import quote_for_shell
+from zkboot.zookeeper.file_formats.znode_tree import parse_znode_path
 
 LAST_ZXID = (1 << 63) - 1
 SERVER_ID_SHIFT = 56  # the highest byte of a session's id is the id of the server that has opened it
+MAX_RANGES_NAMED = 3  # in a sentence
 NUMBER_REGEX = "0x[0-9a-fA-F]{1,16}"
 RANGE_PATTERN = re.compile(f"({NUMBER_REGEX})(?:-({NUMBER_REGEX}))?")
 # The kinds of change have the names of the commands of `zkCli.sh`.
@@ -33,6 +37,7 @@ class SessionSelection(NamedTuple):
     ranges: tuple[SessionRange, ...]
     until_zxid: int | None = None  # None means all changes up to now
     action: str = ""  # if set, only the changes with this action of a `ZnodeEvent` count
+    patterns: tuple[str, ...] = ()  # if set, only the changes of the matching znodes and their descendants count
 
     def find_range(self, session: int, action: str, zxid: int) -> SessionRange | None:
         """Return the range that selects this change; None if the change is not selected."""
@@ -46,12 +51,23 @@ class SessionSelection(NamedTuple):
         """Return the value of `--session`."""
         return ",".join(map(str, self.ranges)) + (f":{REQUEST_BY_ACTION[self.action]}" if self.action else "")
 
+    def matches(self, path: str) -> bool:
+        """Whether the patterns admit this znode. A `*` stands for any part of one name."""
+        return not self.patterns or any(
+            pattern.count("/") <= path.count("/") and all(map(fnmatchcase, path.split("/"), pattern.rstrip("/").split("/")))
+            for pattern in self.patterns
+        )
+
     def format_flags(self) -> str:
-        return f"--session {self.format_sessions()}" + (f" --until {self.until_zxid:#x}" if self.until_zxid else "")
+        until = f" --until {self.until_zxid:#x}" if self.until_zxid else ""
+        only = "".join(f" --only {quote_for_shell(pattern)}" for pattern in self.patterns)
+        return f"--session {self.format_sessions()}{until}{only}"
 
     def describe(self) -> str:
         is_one = len(self.ranges) == 1 and self.ranges[0].first == self.ranges[0].last
-        return f"{'session' if is_one else 'the sessions'} {self.format_sessions()}"
+        named = self._replace(ranges=self.ranges[:MAX_RANGES_NAMED]).format_sessions()
+        more = f" and {len(self.ranges) - MAX_RANGES_NAMED:,} more" if len(self.ranges) > MAX_RANGES_NAMED else ""
+        return f"{'session' if is_one else 'the sessions'} {named}{more}"
 
 
 def to_unsigned(session: int) -> int:
@@ -67,6 +83,10 @@ def select_session(session: int, until_zxid: int | None = None) -> SessionSelect
     return SessionSelection((SessionRange(to_unsigned(session), to_unsigned(session)),), until_zxid)
 
 
+def select_sessions(sessions: Iterable[int]) -> SessionSelection:
+    return SessionSelection(tuple(SessionRange(session, session) for session in sorted(set(map(to_unsigned, sessions)))))
+
+
 def join_into_ranges(sessions: Collection[int], other_sessions: Iterable[int]) -> tuple[SessionRange, ...]:
     """Return few ranges that have all `sessions`, and none of the `other_sessions`. No range has the ids of two servers."""
     wanted = set(map(to_unsigned, sessions))
@@ -76,8 +96,8 @@ def join_into_ranges(sessions: Collection[int], other_sessions: Iterable[int]) -
     return tuple(SessionRange(run[0], run[-1]) for run in wanted_runs)
 
 
-def parse_selection(session_values: Iterable[str], until: str | None) -> SessionSelection:
-    """Parse the values of `--session`, which may be given several times, and of `--until`. Raises UsageError."""
+def parse_selection(session_values: Iterable[str], until: str | None, patterns: Iterable[str] = ()) -> SessionSelection:
+    """Parse the values of `--session`, `--until` and `--only`. Raises UsageError."""
     ranges: list[SessionRange] = []
     actions = set()
     for value in session_values:
@@ -90,12 +110,19 @@ def parse_selection(session_values: Iterable[str], until: str | None) -> Session
         raise UsageError("the values of --session name different kinds of change:", "run one command for each kind")
     if until is not None and not (re.fullmatch(NUMBER_REGEX, until) and 0 < int(until, 16) <= LAST_ZXID):
         raise UsageError(f"--until {until!r} is no zxid:", "write it as `zkboot history` prints it, such as 0x500000a33")
-    return SessionSelection(_merge_overlaps(ranges), int(until, 16) if until else None, actions.pop())
+    until_zxid = int(until, 16) if until else None
+    return SessionSelection(_merge_overlaps(ranges), until_zxid, actions.pop(), tuple(map(parse_znode_path, patterns)))
 
 
 def _parse_range(text: str) -> SessionRange:
     if match := RANGE_PATTERN.fullmatch(text.strip()):
         first, last = int(match[1], 16), int(match[2] or match[1], 16)
+        if first >> SERVER_ID_SHIFT != last >> SERVER_ID_SHIFT:
+            raise UsageError(
+                f"--session {text!r} has the ids of two servers, so it would select the sessions of other clients too:",
+                f"separate the ids by commas, as in {first:#x},{last:#x}. A range needs two ids that differ only in their last 14"
+                " digits, because the digits before these are the id of the server",
+            )
         if 0 < first <= last:
             return SessionRange(first, last)
     raise UsageError(

@@ -1,6 +1,5 @@
 """Finds what `restore --path` cannot bring back: an ephemeral znode, a znode's kind, and an ACL that the backup lacks."""
 
-import time
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from typing import NamedTuple
@@ -10,16 +9,15 @@ from zkboot.errors import DamagedData
 from zkboot.history import past_znodes
 from zkboot.history.session_selection import format_session_id
 from zkboot.operator.preconditions import CommandRefused
-from zkboot.stream import search
 from zkboot.stream.point_in_time import LATEST
 from zkboot.subtree.diff import ZnodesByPath
+from zkboot.subtree.stream_wait import list_until_uploaded
 from zkboot.text import escape_unprintable
 from zkboot.zookeeper.data.acl_repair import LOST_ACL_PLACEHOLDER
 from zkboot.zookeeper.file_formats.transactions import TTL_OWNER_FLAG
 from zkboot.zookeeper.file_formats.znode_tree import Znode
 
 LOST_ACLS = ((), LOST_ACL_PLACEHOLDER)
-UPLOAD_WAIT_SECONDS = 15
 # A function that takes a path and a zxid, and returns the bucket's newest state of that subtree, which should have that zxid.
 NewestSubtreeReader = Callable[[str, int], ZnodesByPath]
 
@@ -80,13 +78,11 @@ def find_kind_changes(
 
 def read_newest_subtree(repository: BackupRepository, cluster_id: str, top: str, awaited_zxid: int) -> ZnodesByPath:
     """Return the bucket's newest state of a subtree, after a short wait for a transaction; {} if that state is damaged."""
-    deadline = time.monotonic() + UPLOAD_WAIT_SECONDS
     with suppress(DamagedData):
-        while True:
-            chain = search.find_restore_chain(repository, LATEST, cluster_id)
-            if chain.last_zxid >= awaited_zxid or time.monotonic() >= deadline:
-                return past_znodes.read_znodes_at(repository, chain, top)
-            time.sleep(1)
+        for chain in list_until_uploaded(repository, cluster_id, LATEST, awaited_zxid):
+            if chain.last_zxid >= awaited_zxid:
+                break
+        return past_znodes.read_znodes_at(repository, chain, top)
     return {}
 
 

@@ -25,30 +25,23 @@ class LaterUse(NamedTuple):
 
     counters: dict[str, int]  # by parent: its counter after the highest number that was drawn or skipped
     deleted_paths: Collection[str]
-    writers: dict[str, tuple[int, ...]]  # by znode: the first two sessions that have written it; none if only the server has
 
 
 def find_later_use(later_blocks: Iterable[LogBlock], tree: ZnodesByPath, top: str) -> LaterUse:
     counters: dict[str, int] = {}
     deleted_paths = set()
-    writers: dict[str, tuple[int, ...]] = {}
     for block in later_blocks:
         if top.encode() not in block.data:
             continue
         for session, kind, encoded_path, _, counter, _ in block.iter_operations():
             path = encoded_path.decode(errors="replace")
-            if kind == DELETE and path not in tree:
-                writers.pop(path, None)
-            elif path.startswith(top):
-                known = writers.get(path, ())
-                writers[path] = (*known, session)[:2] if session and session not in known else known
             if kind == DELETE and path in tree:
                 deleted_paths.add(path)
             # Only a seed that skips numbers creates znodes without a session.
             elif kind == CREATE and (not session or SEQUENTIAL_SUFFIX_PATTERN.search(path)) and parent_path(path) in tree:
                 parent = parent_path(path)
                 counters[parent] = max(counter, counters.get(parent, 0))
-    return LaterUse(counters, deleted_paths, writers)
+    return LaterUse(counters, deleted_paths)
 
 
 def with_needed_counters(

@@ -8,6 +8,7 @@ import collections
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import repeat
+from operator import attrgetter
 from typing import NamedTuple
 
 from zkboot.history.znode_paths import list_ancestors
@@ -20,6 +21,7 @@ SEQUENTIAL_SUFFIX_PATTERN = re.compile("[0-9]{10}$")  # the end of the name that
 CREATE_PERMISSION = 4  # the bit in an ACL that allows the creation of children
 THROWAWAY_CHILD = Znode(b"", OPEN_ACL, Stat(0, 0, 0, 0, 0, 0, 0, 0, 0))  # created and deleted to raise its parent's counter
 CHANGE_OVERHEAD_BYTES = 64  # at least what ZooKeeper adds to the path, the data and the ACLs of a change in a transaction
+MAX_VERSION_WRITES = 1_000_000  # of one run, to give the created znodes their former versions
 ACL_OVERHEAD_BYTES = 12  # at least what ZooKeeper adds to the scheme and the id of each ACL
 
 
@@ -31,9 +33,14 @@ class PlannedChange(NamedTuple):
     current: Znode | None
 
     @property
+    def write_count(self) -> int:
+        """Only a write raises a znode's version. So a creation is followed by as many writes as the past znode has had."""
+        return 1 + self.past.stat.version if self.past and not self.current else 1
+
+    @property
     def max_bytes(self) -> int:
-        """The most bytes that this change takes in a transaction."""
-        size = CHANGE_OVERHEAD_BYTES + len(self.path.encode())
+        """The most bytes that this change takes in a transaction. Only its last write has the data."""
+        size = self.write_count * (CHANGE_OVERHEAD_BYTES + len(self.path.encode()))
         if self.past is not None:
             size += len(self.past.data)
             size += sum(ACL_OVERHEAD_BYTES + len(acl.scheme.encode()) + len(acl.id.encode()) for acl in self.past.acl)
@@ -49,8 +56,8 @@ class CounterIncrement(PlannedChange):
     """A child that is created and deleted in one transaction. It raises its parent's sequence counter, and fires watches."""
 
     @property
-    def max_bytes(self) -> int:
-        return 2 * super().max_bytes
+    def write_count(self) -> int:
+        return 2
 
 
 class AclChange(NamedTuple):
@@ -91,22 +98,31 @@ class SubtreePlan(NamedTuple):
         return sum(counter.past - counter.current for counter in self.counter_advances)
 
     @property
+    def version_write_count(self) -> int:
+        return sum(change.write_count - 1 for change in self.creations)
+
+    @property
     def write_count(self) -> int:
-        return len(self.ordered_changes) + len(self.acl_changes) + 2 * self.counter_increment_count
+        changes = self.creations, self.data_changes, self.acl_changes, self.deletions
+        return sum(map(len, changes)) + self.version_write_count + 2 * self.counter_increment_count
 
     @property
     def is_empty(self) -> bool:
-        return not (self.ordered_changes or self.acl_changes or self.counter_advances)
+        return not (self.creations or self.data_changes or self.deletions or self.acl_changes or self.counter_advances)
 
 
-def plan_subtree_restore(past: ZnodesByPath, current: ZnodesByPath, delete_newer: bool) -> SubtreePlan:
+def plan_subtree_restore(
+    past: ZnodesByPath, current: ZnodesByPath, delete_newer: bool, with_ephemerals: bool = False
+) -> SubtreePlan:
     """Return the changes that turn the current subtree into the past subtree.
 
-    Ephemeral znodes belong to the session of a live client, so they are neither created, nor changed, nor deleted.
+    Ephemeral znodes belong to the session of a live client, so they are neither created nor deleted. Only `with_ephemerals`, they
+    get their past data and ACLs.
     """
     durable_past = {path: znode for path, znode in past.items() if znode.kind != "ephemeral"}
     durable_current = {path: znode for path, znode in current.items() if znode.kind != "ephemeral"}
-    in_both = [(path, durable_past[path], durable_current[path]) for path in sorted(durable_past.keys() & durable_current.keys())]
+    compared = past.keys() & current.keys() if with_ephemerals else durable_past.keys() & durable_current.keys()
+    in_both = [(path, past[path], current[path]) for path in sorted(compared) if past[path] is not current[path]]
     newer = sorted(durable_current.keys() - durable_past.keys())
     kept = set(list_ancestors(current.keys() - durable_current.keys())) if delete_newer else set(newer)
     return SubtreePlan(
@@ -119,6 +135,28 @@ def plan_subtree_restore(past: ZnodesByPath, current: ZnodesByPath, delete_newer
         counter_advances=tuple(find_counters_to_advance(durable_past, current)),
         kept_paths=tuple(path for path in newer if path in kept),
     )
+
+
+def limit_versions(plan: SubtreePlan, max_transaction_bytes: int) -> tuple[SubtreePlan, dict[str, int]]:
+    """Return a plan whose versions cost no more than the limits allow, and the former version of each znode that now gets 0.
+
+    No client may see a version in between, so a znode's writes must fit into one transaction. The lowest versions come first.
+    """
+    lost: dict[str, int] = {}
+    write_count = 0
+    for change in sorted((change for change in plan.creations if change.write_count != 1), key=attrgetter("write_count")):
+        version = change.write_count - 1  # negative after an overflow
+        if version < 0 or write_count + version > MAX_VERSION_WRITES or change.max_bytes > max_transaction_bytes:
+            lost[change.path] = version
+        else:
+            write_count += version
+    creations = (
+        change._replace(past=change.past._replace(stat=change.past.stat._replace(version=0)))
+        if change.past and change.path in lost
+        else change
+        for change in plan.creations
+    )
+    return plan._replace(creations=tuple(creations)), dict(sorted(lost.items()))
 
 
 def find_counters_to_advance(past: ZnodesByPath, current: ZnodesByPath) -> Iterator[CounterAdvance]:
@@ -160,6 +198,11 @@ def remove_create_permission(acls: Iterable[Acl]) -> tuple[Acl, ...]:
     return tuple(acl._replace(perms=acl.perms & ~CREATE_PERMISSION) for acl in acls)
 
 
+def is_blocked(now: Znode, found: Znode) -> bool:
+    """Whether an interrupted restore has created this parent, and has not finished raising its counter."""
+    return now.stat.czxid != found.stat.czxid and set(now.acl) == set(remove_create_permission(found.acl))
+
+
 def block_creates_while_counting(plan: SubtreePlan) -> tuple[SubtreePlan, list[AclChange]]:
     """Return a plan in which clients cannot create children of new parents, and the ACL changes that allow it again afterwards.
 
@@ -172,12 +215,13 @@ def block_creates_while_counting(plan: SubtreePlan) -> tuple[SubtreePlan, list[A
         if acls.path in counted_paths and set(acls.current) == set(remove_create_permission(acls.past))
     }
     creations = []
-    for path, past, _ in plan.creations:
+    for change in plan.creations:
+        path, past, _ = change
         if past is not None and path in counted_paths:
             unblocking[path] = AclChange(path, past.acl, remove_create_permission(past.acl), 0)
             creations.append(PlannedChange(path, past._replace(acl=remove_create_permission(past.acl)), None))
         else:
-            creations.append(PlannedChange(path, past, None))
+            creations.append(change)
     immediate = tuple(acls for acls in plan.acl_changes if acls.path not in unblocking)
     return plan._replace(creations=tuple(creations), acl_changes=immediate), list(unblocking.values())
 

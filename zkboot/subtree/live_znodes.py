@@ -1,28 +1,33 @@
 """Reads a subtree from the serving ensemble, and writes many znodes in one transaction.
 
-kazoo's own transactions cannot create containers or znodes with a TTL. So this module serializes the request itself, as
-`MultiOperationRecord` and `MultiResponse` in ZooKeeper 3.9 define it.
+kazoo's own transactions cannot create containers or znodes with a TTL, and kazoo has no request that reads many znodes. So this
+module serializes these requests itself, as `MultiOperationRecord` and `MultiResponse` in ZooKeeper 3.9 define it.
 """
 
 import struct
-from collections import deque
-from collections.abc import Callable, Sequence
+from collections import Counter, deque
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import groupby
 from typing import Any
 
 from kazoo import exceptions
-from kazoo.protocol.serialization import CheckVersion, Create, Delete, SetData
+from kazoo.protocol.serialization import CheckVersion, Create, Delete, GetData, SetData, read_buffer, stat_struct
+from kazoo.protocol.states import ZnodeStat
 from kazoo.security import ACL, Id
 
 from zkboot.errors import StaleState, ZkbootError
-from zkboot.subtree.diff import CounterIncrement, PlannedChange
+from zkboot.subtree.caveats import LOST_ACLS
+from zkboot.subtree.diff import CounterIncrement, PlannedChange, ZnodesByPath
 from zkboot.text import escape_unprintable
 from zkboot.zookeeper.file_formats import transactions
 from zkboot.zookeeper.file_formats.transactions import Acl
-from zkboot.zookeeper.file_formats.znode_tree import Stat, Znode
+from zkboot.zookeeper.file_formats.znode_tree import Stat, Znode, parent_path
 from zkboot.zookeeper.protocol.client_session import Session
 
 ZNODES_PER_BATCH = 200  # a server throttles its clients when it has 1,000 outstanding requests
+MULTI_READ = 22  # the type of a request that reads many znodes
+MAX_READ_BYTES = 64 << 10  # a server holds the whole answer in its heap
+READ_OVERHEAD_BYTES = 100  # for each znode of such an answer
 # Before each operation of a transaction, and before each result: its type, the end, an error.
 MULTI_HEADER = struct.Struct(">i?i")
 MULTI_TERMINATOR = MULTI_HEADER.pack(-1, True, -1)
@@ -34,12 +39,11 @@ CREATE_OPERATIONS = {
     "container": (transactions.CREATE_CONTAINER, 4),
     "ttl": (transactions.CREATE_TTL, 5),
 }
-TRANSIENT_ERRORS = {
+CLIENT_CHANGE_BY_ERROR = {
     exceptions.BadVersionError: "was changed by a client meanwhile",
     exceptions.NodeExistsError: "was created by a client meanwhile",
     exceptions.NoNodeError: "or the znode above it was deleted by a client meanwhile",
     exceptions.NotEmptyError: "got a child meanwhile",
-    exceptions.ThrottledOpError: "was not written, because the ensemble is overloaded",
 }
 # The errors that a retry does not cure, each with its cause and the operator's next step.
 PERMANENT_ERRORS = {
@@ -54,18 +58,20 @@ class OverQuota(ZkbootError):
     """The ensemble refuses a transaction, because of a hard quota."""
 
 
+class Overtaken(StaleState):
+    """The ensemble refuses a write, because a client has written the znode meanwhile, or its parent."""
+
+
+class EphemeralParent(ZkbootError):
+    """The ensemble refuses to create a child of an ephemeral znode."""
+
+
+ERROR_CLASSES = {exceptions.QuotaExceededError: OverQuota, exceptions.NoChildrenForEphemeralsError: EphemeralParent}
+
+
 def read_live_subtree(session: Session, root: str, excluded_paths: Sequence[str] = ()) -> dict[str, Znode]:
     """Return the znode `root` and its descendants as they are now, without `excluded_paths`; {} if `root` does not exist."""
-    return read_live_znodes(session, root, lambda path: path not in excluded_paths)[0]
-
-
-def read_live_znodes(session: Session, root: str, is_wanted: Callable[[str], bool]) -> tuple[dict[str, Znode], set[str]]:
-    """Return `root` and the wanted znodes below it as they are now, and the paths of those that have unwanted children.
-
-    The descendants of an unwanted znode are not read.
-    """
     znodes: dict[str, Znode] = {}
-    unread_parents = set()
     pending = deque([root])
     while pending:
         batch = [pending.popleft() for _ in range(min(ZNODES_PER_BATCH, len(pending)))]
@@ -79,16 +85,78 @@ def read_live_znodes(session: Session, root: str, is_wanted: Callable[[str], boo
                 (data, stat), (acls, acl_stat), children = (await_read(session, path, answer) for answer in answers)
             except exceptions.NoNodeError:  # a client has just deleted the znode
                 continue
-            converted_acls = tuple(Acl(acl.perms, acl.id.scheme, acl.id.id) for acl in acls)
-            has_session = stat.ephemeralOwner != 0  # a server shows clients no other owners
-            znodes[path] = Znode(
-                data or b"", converted_acls, _convert_client_stat(stat, acl_stat.aversion), data is None, has_session
+            znodes[path] = _make_znode(data, _from_kazoo_acls(acls), stat._replace(aversion=acl_stat.aversion))
+            pending += (name for child in children if (name := f"{path.rstrip('/')}/{child}") not in excluded_paths)
+    return znodes
+
+
+def read_named_znodes(session: Session, paths: Iterable[str], streamed: ZnodesByPath) -> tuple[dict[str, Znode], set[str]]:
+    """Return those of the `paths` that exist now, and the paths of those that have further children.
+
+    `paths` has the ancestors of each path too. Each znode's ACLs would need a request of their own. So they are taken from the
+    `streamed` znode, unless the live znode's stat shows that somebody has set them since.
+    """
+    znodes: dict[str, Znode] = {}
+    child_counts: Counter[str] = Counter()
+    for _, level in groupby(sorted(paths, key=_count_slashes), _count_slashes):
+        possible = (path for path in level if (parent := parent_path(path)) == "/" or parent in znodes)
+        without_acls = []
+        for path, data, stat in read_data(session, ((path, streamed.get(path)) for path in possible)):
+            known = streamed.get(path)
+            has_acls = known and (known.stat.czxid, known.stat.aversion) == (stat.czxid, stat.aversion)
+            znode = _make_znode(data, known.acl if known and has_acls else (), stat)
+            znodes[path] = known if known == znode else znode
+            if znode.acl in LOST_ACLS:
+                without_acls.append(path)
+            if stat.numChildren:
+                child_counts[path] = stat.numChildren
+        _add_acls(session, znodes, without_acls)
+    child_counts.subtract(parent_path(path) for path in znodes if path != "/")
+    return znodes, {path for path, count in child_counts.items() if count > 0}
+
+
+def _count_slashes(path: str) -> int:
+    return path.count("/")
+
+
+def _add_acls(session: Session, znodes: dict[str, Znode], paths: Sequence[str]) -> None:
+    for start in range(0, len(paths), ZNODES_PER_BATCH):
+        session.reset_deadline()
+        for path, answer in [(path, session.client.get_acls_async(path)) for path in paths[start : start + ZNODES_PER_BATCH]]:
+            try:
+                acls, stat = await_read(session, path, answer)
+            except exceptions.NoNodeError:  # a client has just deleted the znode
+                del znodes[path]
+                continue
+            znode = znodes[path]
+            znodes[path] = znode._replace(acl=_from_kazoo_acls(acls), stat=znode.stat._replace(aversion=stat.aversion))
+
+
+def read_data(session: Session, expected: Iterable[tuple[str, Znode | None]]) -> Iterator[tuple[str, bytes | None, ZnodeStat]]:
+    """Yield the path, the data and the stat of each znode that exists. One request reads many, by their `expected` sizes."""
+    batch: list[str] = []
+    size = 0
+    for path, znode in expected:
+        batch.append(path)
+        size += READ_OVERHEAD_BYTES + len(path.encode()) + (len(znode.data) if znode else 0)
+        if size >= MAX_READ_BYTES:
+            yield from _read_batch(session, batch)
+            batch, size = [], 0
+    if batch:
+        yield from _read_batch(session, batch)
+
+
+def _read_batch(session: Session, paths: Sequence[str]) -> Iterator[tuple[str, bytes | None, ZnodeStat]]:
+    session.reset_deadline()
+    names = paths[0] if len(paths) == 1 else f"{paths[0]}, or of another znode of this restore"
+    for path, result in zip(paths, await_read(session, names, _send(session, MultiReadRequest(paths))), strict=True):
+        if not isinstance(result, int):
+            yield path, result[0], result[1]
+        elif result != exceptions.NoNodeError.code:
+            raise ZkbootError(
+                f"the ensemble refuses to read {escape_unprintable(path)}, because of ZooKeeper's error {result}",
+                "`zkboot status` says whether this member's server has the super user's present password",
             )
-            wanted = list(filter(is_wanted, (f"{path.rstrip('/')}/{child}" for child in children)))
-            if len(wanted) < len(children):
-                unread_parents.add(path)
-            pending += wanted
-    return znodes, unread_parents
 
 
 def await_read(session: Session, path: str, answer: Any) -> Any:
@@ -104,56 +172,57 @@ def await_read(session: Session, path: str, answer: Any) -> Any:
         ) from error
 
 
-def _convert_client_stat(stat: Any, aversion: int) -> Stat:
-    """Convert the stat that a client sees into the stat that the data files have.
+def _make_znode(data: bytes | None, acls: tuple[Acl, ...], stat: ZnodeStat) -> Znode:
+    """Return a znode with the stat that the data files have. Of all owners, a server shows its clients only sessions.
 
     A client sees as `cversion` twice the number of children ever created, less the present children. The files have that number.
     """
     created = (stat.cversion + stat.numChildren) % (1 << 32) // 2  # twice the number may have overflowed
     times = stat.czxid, stat.mzxid, stat.ctime, stat.mtime
-    return Stat(*times, stat.version, created, aversion, stat.ephemeralOwner, stat.pzxid)
+    stored = Stat(*times, stat.version, created, stat.aversion, stat.ephemeralOwner, stat.pzxid)
+    return Znode(data or b"", acls, stored, data is None, stat.ephemeralOwner != 0)
 
 
-def require_unchanged(session: Session, changes: Sequence[PlannedChange]) -> None:
-    """Raise StaleState if a znode that is to be changed or deleted is no longer the znode that was read.
+def find_overtaken_paths(session: Session, changes: Sequence[PlannedChange]) -> list[str]:
+    """Return the znodes that are no longer as they were read, and those that have no parent to be created in.
 
-    The transaction checks the versions, but a znode that was deleted and created again can have the same version.
+    A transaction checks the versions, but a znode that was deleted and created again can have the same version.
     """
-    present = [change for change in changes if change.current is not None]
-    for start in range(0, len(present), ZNODES_PER_BATCH):
-        session.reset_deadline()
-        batch = present[start : start + ZNODES_PER_BATCH]
-        for change, request in [(change, session.client.exists_async(change.path)) for change in batch]:
-            stat = session.await_result(request)
-            if (
-                stat is None
-                or change.current is None
-                or (stat.czxid, stat.mzxid) != (change.current.stat.czxid, change.current.stat.mzxid)
-            ):
-                raise StaleState(f"{escape_unprintable(change.path)} was changed by a client meanwhile")
+    expected: dict[str, Znode | None] = {parent_path(change.path): None for change in changes if change.current is None}
+    expected |= {change.path: change.current or change.past for change in changes}
+    stats = {path: stat for path, _, stat in read_data(session, expected.items())}
+    parents = {path for path, stat in stats.items() if not stat.ephemeralOwner}
+    overtaken = []
+    for path, _, current in changes:
+        stat = stats.get(path)
+        if current:
+            if stat is None or (stat.czxid, stat.mzxid) != (current.stat.czxid, current.stat.mzxid):
+                overtaken.append(path)
+        elif stat or parent_path(path) not in parents:
+            overtaken.append(path)
+        else:
+            parents.add(path)
+    return overtaken
 
 
 def set_acls(session: Session, path: str, acls: Sequence[Acl], version: int) -> None:
-    """Give a live znode these ACLs. Raises StaleState if its present ACLs do not have this version."""
+    """Give a live znode these ACLs. Raises Overtaken if the znode is gone, or if its ACLs do not have this version."""
     session.reset_deadline()
     try:
         session.await_result(session.client.set_acls_async(path, _to_kazoo_acls(acls), version))
     except (exceptions.BadVersionError, exceptions.NoNodeError) as error:
-        raise StaleState(f"the ACLs of {escape_unprintable(path)} were changed by a client meanwhile") from error
+        raise _translate_error_code(path, error.code) from error
 
 
 def commit_transaction(session: Session, changes: Sequence[PlannedChange]) -> None:
-    """Carry out all changes in one transaction, or none.
-
-    Raises StaleState if a client has changed one of the znodes meanwhile.
-    """
+    """Carry out all changes in one transaction, or none. Raises Overtaken if a client has changed one of the znodes meanwhile."""
     session.reset_deadline()
     operations = (_serialize_change(change) * len(list(repeats)) for change, repeats in groupby(changes))
-    errors = session.await_result(_send_multi(session, b"".join(operations)))
-    paths = (change.path for change in changes for _ in range(2 if isinstance(change, CounterIncrement) else 1))
+    errors = session.await_result(_send(session, MultiRequest(b"".join(operations))))
+    paths = (change.path for change in changes for _ in range(change.write_count))
     for path, code in zip(paths, errors, strict=False):
         if code != exceptions.RolledBackError.code:
-            raise _translate_error_code(escape_unprintable(path), code)
+            raise _translate_error_code(path, code)
 
 
 def commit_empty_transactions(session: Session, count: int) -> None:
@@ -161,22 +230,25 @@ def commit_empty_transactions(session: Session, count: int) -> None:
     check = _prepend_multi_header(transactions.CHECK, CheckVersion("/", -1).serialize())
     for start in range(0, count, ZNODES_PER_BATCH):
         session.reset_deadline()
-        for answer in [_send_multi(session, check) for _ in range(min(ZNODES_PER_BATCH, count - start))]:
+        for answer in [_send(session, MultiRequest(check)) for _ in range(min(ZNODES_PER_BATCH, count - start))]:
             session.await_result(answer)
 
 
-def _send_multi(session: Session, operations: bytes) -> Any:
+def _send(session: Session, request: "MultiRequest | MultiReadRequest") -> Any:
     answer = session.client.handler.async_result()
-    session.client._call(MultiRequest(operations), answer)
+    session.client._call(request, answer)
     return answer
 
 
 def _translate_error_code(path: str, code: int) -> ZkbootError:
     error = exceptions.EXCEPTIONS.get(code)
-    if error in TRANSIENT_ERRORS:
-        return StaleState(f"{path} {TRANSIENT_ERRORS[error]}")
+    path = escape_unprintable(path)
+    if error in CLIENT_CHANGE_BY_ERROR:
+        return Overtaken(f"{path} {CLIENT_CHANGE_BY_ERROR[error]}")
+    if error is exceptions.ThrottledOpError:
+        return StaleState(f"{path} was not written, because the ensemble is overloaded")
     cause, next_step = PERMANENT_ERRORS.get(error, (f"of ZooKeeper's error {code}", "see the leader's log"))
-    error_class = OverQuota if error is exceptions.QuotaExceededError else ZkbootError
+    error_class = ERROR_CLASSES.get(error, ZkbootError)
     return error_class(f"the ensemble refuses to write {path}, because {cause}", next_step)
 
 
@@ -205,6 +277,35 @@ class MultiRequest:
         return errors
 
 
+class MultiReadRequest:
+    """A request for the data of many znodes. The answer has for each znode its data and its stat, or else an error code."""
+
+    type = MULTI_READ
+
+    def __init__(self, paths: Sequence[str]) -> None:
+        self.paths = paths
+
+    def serialize(self) -> bytes:
+        return (
+            b"".join(_prepend_multi_header(GetData.type, GetData(path, None).serialize()) for path in self.paths)
+            + MULTI_TERMINATOR
+        )
+
+    def deserialize(self, answer: bytes, offset: int) -> list[tuple[bytes | None, ZnodeStat] | int]:
+        results: list[tuple[bytes | None, ZnodeStat] | int] = []
+        for _ in self.paths:
+            kind, _, error = MULTI_HEADER.unpack_from(answer, offset)
+            offset += MULTI_HEADER.size
+            if kind == ERROR_RESULT_TYPE:
+                results.append(error)
+                offset += transactions.INT.size
+            else:
+                data, offset = read_buffer(answer, offset)
+                results.append((data, ZnodeStat._make(stat_struct.unpack_from(answer, offset))))
+                offset += stat_struct.size
+        return results
+
+
 def _serialize_change(change: PlannedChange) -> bytes:
     past = change.past
     current = change.current
@@ -212,15 +313,22 @@ def _serialize_change(change: PlannedChange) -> bytes:
         assert current is not None
         return _prepend_multi_header(transactions.DELETE, Delete(change.path, current.stat.version).serialize())
     if current is not None:
-        return _prepend_multi_header(
-            transactions.SET_DATA, SetData(change.path, past.data_or_none, current.stat.version).serialize()
-        )
+        return _serialize_set_data(change.path, past.data_or_none, current.stat.version)
     kind, flags = CREATE_OPERATIONS[past.kind]
-    created = Create(change.path, past.data_or_none, _to_kazoo_acls(past.acl), flags).serialize()
+    version = past.stat.version
+    created = Create(change.path, None if version else past.data_or_none, _to_kazoo_acls(past.acl), flags).serialize()
     if past.kind == "ttl":
         created += transactions.LONG.pack(past.stat.ephemeral_owner - transactions.TTL_OWNER_FLAG)
-    deleted = _serialize_change(PlannedChange(change.path, None, past)) if isinstance(change, CounterIncrement) else b""
-    return _prepend_multi_header(kind, created) + deleted
+    operations = _prepend_multi_header(kind, created)
+    if version:
+        operations += _serialize_set_data(change.path, None) * (version - 1) + _serialize_set_data(change.path, past.data_or_none)
+    if isinstance(change, CounterIncrement):
+        operations += _serialize_change(PlannedChange(change.path, None, past))
+    return operations
+
+
+def _serialize_set_data(path: str, data: bytes | None, version: int = -1) -> bytes:
+    return _prepend_multi_header(transactions.SET_DATA, SetData(path, data, version).serialize())
 
 
 def _prepend_multi_header(kind: int, operation: bytes) -> bytes:
@@ -229,3 +337,7 @@ def _prepend_multi_header(kind: int, operation: bytes) -> bytes:
 
 def _to_kazoo_acls(acls: Sequence[Acl]) -> list[Any]:
     return [ACL(acl.perms, Id(acl.scheme, acl.id)) for acl in acls]
+
+
+def _from_kazoo_acls(acls: Iterable[Any]) -> tuple[Acl, ...]:
+    return tuple(Acl(acl.perms, acl.id.scheme, acl.id.id) for acl in acls)

@@ -5,14 +5,17 @@ The past znodes come from a backup and the stream. With `--session`, `undo` find
 
 from collections.abc import Callable, Mapping
 from functools import partial
+from types import MappingProxyType
 from typing import NamedTuple
+
+from kazoo.exceptions import NoNodeError
 
 from zkboot.backup.repository import BackupRepository
 from zkboot.errors import UnknownFact, UsageError, ZkbootError
-from zkboot.history import past_znodes, restore_point_parser, znode_paths
+from zkboot.history import past_znodes, restore_point_parser
 from zkboot.history.printed_commands import format_history_command, format_restore_command
 from zkboot.history.session_selection import SessionSelection, format_session_id
-from zkboot.history.znode_paths import PROTECTED_PATHS, is_in_any_subtree
+from zkboot.history.znode_paths import PROTECTED_PATHS, is_in_any_subtree, list_ancestors
 from zkboot.operator.preconditions import CommandRefused
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
@@ -20,17 +23,17 @@ from zkboot.stream import search
 from zkboot.stream.point_in_time import RestoreChain
 from zkboot.subtree import caveats, counters, diff, live_znodes, server_load
 from zkboot.subtree.caveats import KindChange, MissingEphemeral, NewestSubtreeReader
+from zkboot.subtree.conflicts import Conflict
 from zkboot.subtree.diff import SubtreePlan, ZnodesByPath
-from zkboot.subtree.live_ensemble import LiveEnsemble
-from zkboot.subtree.session_changes import Conflict
+from zkboot.subtree.live_ensemble import MAX_TRANSACTION_BYTES, REQUEST_OVERHEAD_BYTES, LiveEnsemble
 from zkboot.text import escape_unprintable, format_time
 from zkboot.world import World
 from zkboot.zookeeper.file_formats.znode_tree import parse_znode_path
 from zkboot.zookeeper.protocol.client_session import IDENTITY_ZNODE, Session
 
 LOST_WRITES_WARNING = (
-    "For Kafka, Solr or ClickHouse that is a loss of writes, which needs repairs (docs/after-lost-writes.md). To take back only"
-    " one session's changes, use its command from"
+    "This takes back the writes of all clients in the subtree. For Kafka, Solr or ClickHouse that is a loss of writes, which"
+    " needs repairs (docs/after-lost-writes.md). To take back only one session's changes, use its command from"
 )
 
 
@@ -54,7 +57,6 @@ class PastSubtree(NamedTuple):
     gap_reason: str  # why the znodes are older than the requested restore point; "" if they are not
     read_newest: NewestSubtreeReader = lambda top, zxid: {}
     warning: str = ""  # why the clients may have seen other data at the restore point
-    later_writers: Mapping[str, tuple[int, ...]] | None = None  # see `LaterUse`; None if the stream was not searched for them
 
 
 def make_past_subtree(chain: RestoreChain, tree: ZnodesByPath, read_newest: NewestSubtreeReader) -> PastSubtree:
@@ -89,7 +91,7 @@ def make_past_subtree_reader(
         tree = past_znodes.read_znodes_at(repository, restore_chain, top, branch=branch)
         later = counters.find_later_use(past_znodes.read_later_blocks(restore_chain), tree, top)
         tree = counters.with_needed_counters(repository, restore_chain, tree, later, top, branch)
-        return make_past_subtree(restore_chain, tree, read_newest)._replace(later_writers=later.writers)
+        return make_past_subtree(restore_chain, tree, read_newest)
 
     return read_past
 
@@ -108,6 +110,10 @@ class SubtreeComparison(NamedTuple):
     selection: SessionSelection | None = None  # None if the whole subtree goes back
     conflicts: tuple[Conflict, ...] = ()
     stream_warning: str = ""  # what the stream's later writes mean for this plan
+    lost_versions: Mapping[str, int] = MappingProxyType({})  # the former version of each znode that is created with version 0
+    exempt_paths: Mapping[str, str] = MappingProxyType({})  # the znodes whose selected changes must stay, each with the reason
+    skipped_paths: tuple[str, ...] = ()  # the znodes of the plan that clients have overtaken in the undo's last pass
+    has_earlier_run: bool = False  # whether a restore has already taken back some of the selected changes
 
 
 def compare_with_past(
@@ -118,7 +124,7 @@ def compare_with_past(
     Raises CommandRefused if the znode did not exist at the restore point, or cannot be restored.
     """
     with ensemble.open_session() as session:
-        top = find_highest_missing_ancestor(session, path)
+        top = find_highest_damaged_ancestor(session, path)
     past = read_past(top)
     past_znodes_by_path = {
         name: znode
@@ -134,23 +140,47 @@ def compare_with_past(
     with ensemble.open_session() as session:  # only now: reading the past can take minutes
         session.await_result(session.client.sync_async("/"))
         current = live_znodes.read_live_subtree(session, path, PROTECTED_PATHS)
+        above = [name for name in list_ancestors([path]) if is_in_any_subtree(name, [top])]
+        ancestors = live_znodes.read_named_znodes(session, list_ancestors([path]) if above else (), {})[0]
+    for name in filter(ancestors.__contains__, above):
+        now, former = ancestors[name], past_znodes_by_path.pop(name, None)
+        if former and diff.is_blocked(now, former):
+            current[name], past_znodes_by_path[name] = now, former._replace(data=now.data, data_is_null=now.data_is_null)
     comparison = compare_znodes(ensemble, path, past._replace(tree=past_znodes_by_path), current, delete_newer, reuse_numbers)
-    return comparison._replace(stream_warning=_describe_lost_writes(comparison))
+    if comparison.plan.is_empty:
+        return comparison
+    return comparison._replace(stream_warning=f"{LOST_WRITES_WARNING} `{format_history_command(path)} --below`")
 
 
-def find_highest_missing_ancestor(session: Session, path: str) -> str:
-    """Return `path` itself if all its ancestors exist."""
+def find_highest_damaged_ancestor(session: Session, path: str) -> str:
+    """Return the first ancestor that is missing, or that an interrupted restore may have left blocked; else `path` itself."""
     session.await_result(session.client.sync_async("/"))  # this node's server may be behind
-    return next((name for name in sorted(znode_paths.list_ancestors([path])) if not znode_exists(session, name)), path)
+    for name in sorted(list_ancestors([path])):
+        try:
+            acls, stat = live_znodes.await_read(session, name, session.client.get_acls_async(name))
+        except NoNodeError:
+            return name
+        if not stat.aversion and not any(acl.perms & diff.CREATE_PERMISSION for acl in acls):
+            return name
+    return path
 
 
 def compare_znodes(
-    ensemble: LiveEnsemble, path: str, past: PastSubtree, current: ZnodesByPath, delete_newer: bool, reuse_numbers: bool
+    ensemble: LiveEnsemble,
+    path: str,
+    past: PastSubtree,
+    current: ZnodesByPath,
+    delete_newer: bool,
+    reuse_numbers: bool,
+    selection: SessionSelection | None = None,
 ) -> SubtreeComparison:
     """Plan the writes that turn the `current` znodes into the past ones. Raises CommandRefused if they cannot be written."""
     kept_acl_paths = caveats.find_untrusted_acls(past.tree, current)
     wanted = {**past.tree, **{name: past.tree[name]._replace(acl=current[name].acl) for name in kept_acl_paths}}
-    plan = diff.plan_subtree_restore(wanted, current, delete_newer)
+    plan = diff.plan_subtree_restore(wanted, current, delete_newer, with_ephemerals=selection is not None)
+    plan, lost_versions = diff.limit_versions(
+        plan, min(ensemble.max_request_bytes, MAX_TRANSACTION_BYTES) - REQUEST_OVERHEAD_BYTES
+    )
     require_restorable(wanted, current, plan, ensemble.max_request_bytes)
     if reuse_numbers:
         plan = plan._replace(counter_advances=())
@@ -158,23 +188,9 @@ def compare_znodes(
     kind_changes = tuple(caveats.find_kind_changes(wanted, current, path, past.read_newest))
     missing_ephemerals = tuple(caveats.find_missing_ephemerals(wanted, current))
     heap_warning = server_load.describe_need_for_raised_heap(plan, ensemble.capacity)
-    return SubtreeComparison(path, past, plan, kind_changes, kept_acl_paths, missing_ephemerals, heap_warning, delete_newer)
-
-
-def _describe_lost_writes(comparison: SubtreeComparison) -> str:
-    """Return a warning if the plan takes back the writes of several sessions, or if the stream cannot rule that out."""
-    writers, plan = comparison.past.later_writers, comparison.plan
-    if writers is None:
-        return ""
-    paths = {change.path for changes in (plan.ordered_changes, plan.acl_changes) for change in changes}
-    if len({session for path in paths for session in writers.get(path, ())}) > 1:
-        verb = "takes"
-    elif len(paths) > 1 and not paths <= writers.keys():
-        verb = "may take"
-    else:
-        return ""
-    listing = f"`{format_history_command(comparison.path)} --below`"
-    return f"This {verb} back the writes of more than one session. {LOST_WRITES_WARNING} {listing}"
+    return SubtreeComparison(
+        path, past, plan, kind_changes, kept_acl_paths, missing_ephemerals, heap_warning, delete_newer, selection
+    )._replace(lost_versions=lost_versions)
 
 
 def require_restorable(past: ZnodesByPath, current: ZnodesByPath, plan: SubtreePlan, max_request_bytes: int) -> None:
@@ -192,10 +208,6 @@ def require_restorable(past: ZnodesByPath, current: ZnodesByPath, plan: SubtreeP
             raise CommandRefused(
                 f"{escape_unprintable(change.path)} is larger than the servers accept: nothing was done", size_advice
             )
-
-
-def znode_exists(session: Session, path: str) -> bool:
-    return live_znodes.await_read(session, path, session.client.exists_async(path)) is not None
 
 
 def is_ancestor_or_in_subtree(name: str, path: str) -> bool:

@@ -4,22 +4,26 @@ A run that continues an interrupted deletion finds only the rest of the subtree,
 Therefore a deletion keeps a marker below zkboot's znode until it has finished, where a later run on any member finds it.
 """
 
-from collections.abc import Iterator
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from typing import NamedTuple
 
 from kazoo.exceptions import NodeExistsError, NoNodeError
 from kazoo.security import READ_ACL_UNSAFE
 
 from zkboot.backup.repository import BackupRepository
-from zkboot.errors import StaleState, UnknownFact, ZkbootError
+from zkboot.errors import UnknownFact, ZkbootError, remaining_work_on_signal
 from zkboot.history import command_marks
 from zkboot.history.printed_commands import format_restore_command
-from zkboot.history.session_selection import select_session
+from zkboot.history.session_selection import SessionSelection, select_session
 from zkboot.stream import fork_markers, search
 from zkboot.stream.point_in_time import LATEST
 from zkboot.subtree import live_znodes
 from zkboot.subtree.deletion import DeletionTarget, Survey
-from zkboot.subtree.diff import THROWAWAY_CHILD, CounterIncrement, SubtreePlan
+from zkboot.subtree.diff import THROWAWAY_CHILD, CounterIncrement
+from zkboot.subtree.live_ensemble import LiveEnsemble
+from zkboot.subtree.planner import SubtreeComparison
+from zkboot.subtree.stream_wait import list_until_uploaded
 from zkboot.text import format_duration, format_size, format_time, quote_for_shell
 from zkboot.zookeeper.protocol.client_session import IDENTITY_ZNODE, Session
 
@@ -79,22 +83,74 @@ def end_deletion(session: Session, subtree: DeletionTarget) -> None:
         session.await_result(session.client.delete_async(_get_marker_path(subtree)))
 
 
-def begin_restore(session: Session, path: str, plan: SubtreePlan, has_stream: bool) -> str:
-    """Mark the session as that of a restore, and return the sentence with the command that takes back its writes."""
-    _write_mark(session, "restore")
-    session.await_result(session.client.sync_async("/"))  # the answer sets `last_zxid`
-    top = min([path, *(change.path for change in plan.ordered_changes), *(acls.path for acls in plan.acl_changes)], key=len)
-    selection = select_session(session.client.client_id[0]) if has_stream else None
-    command = format_restore_command(top, session.client.last_zxid + 1, selection) + " --delete-newer" * bool(plan.creations)
-    if has_stream:
-        return f"to undo this, run `{command}`"
-    if any(change.path == top for change in plan.creations):  # no restore can go back to a znode that does not exist
-        command = f"zkboot delete {quote_for_shell(path)}"
-    return f"to undo this, run `{command}`. The stream is off, so that also takes back the clients' later writes in the subtree"
+@contextmanager
+def open_reversible_session(
+    ensemble: LiveEnsemble, repository: BackupRepository, comparison: SubtreeComparison, log: Callable[[str], None]
+) -> Iterator[Session]:
+    """Open the session for the writes of `restore --path`. Log the command that takes them back, before and after the writes."""
+    with ensemble.open_session() as session:
+        with remaining_work_on_signal("nothing was done"):
+            has_stream = _is_stream_working(session, repository)
+            _write_mark(session, "restore")
+            session.await_result(session.client.sync_async("/"))  # the answer sets `last_zxid`
+            reversal = _plan_reversal(comparison, session.client.last_zxid + 1, session.client.client_id[0])
+            log(f"to undo this, run `{reversal.format()}`" if has_stream else _describe_without_stream(reversal, comparison))
+        del comparison  # an undo may need its memory for another comparison
+        yield session
+        # With --until, the command also works if the stream stops later.
+        if has_stream and session.client.last_zxid >= reversal.first_zxid:
+            log(f"the writes are done. Only if they were wrong, run `{reversal.format(session.client.last_zxid)}`")
+
+
+def _is_stream_working(session: Session, repository: BackupRepository) -> bool:
+    """Whether the stream continues the newest backup. If S3 does not say, the setting decides."""
+    if not repository.stream_enabled:
+        return False
+    identity = session.read_identity()
+    cluster_id = identity.cluster_id if identity else ""
+    try:
+        chain = search.find_restore_chain(repository, LATEST, cluster_id)
+        if not chain.spans:
+            live_znodes.commit_empty_transactions(session, 1)  # an idle ensemble uploads its last sessions only a minute later
+            *_, chain = list_until_uploaded(repository, cluster_id, LATEST, chain.manifest.last + 1)
+    except ZkbootError:
+        return True
+    return bool(chain.spans)
+
+
+class _Reversal(NamedTuple):
+    top: str
+    first_zxid: int
+    selection: SessionSelection | None
+    deletes_newer: bool
+
+    def format(self, until_zxid: int | None = None) -> str:
+        selection = self.selection and self.selection._replace(until_zxid=until_zxid)
+        return format_restore_command(self.top, self.first_zxid, selection) + " --delete-newer" * self.deletes_newer
+
+
+def _plan_reversal(comparison: SubtreeComparison, first_zxid: int, session_id: int) -> _Reversal:
+    plan, selection = comparison.plan, select_session(session_id)
+    paths = [change.path for changes in (plan.ordered_changes, plan.acl_changes) for change in changes]
+    # The patterns would leave out the parents that the restore creates for the matching znodes.
+    if comparison.selection and all(map(comparison.selection.matches, paths)):
+        selection = selection._replace(patterns=comparison.selection.patterns)
+    return _Reversal(min([comparison.path, *paths], key=len), first_zxid, selection, bool(plan.creations))
+
+
+def _describe_without_stream(reversal: _Reversal, comparison: SubtreeComparison) -> str:
+    command = reversal._replace(selection=None).format()
+    if any(change.path == reversal.top for change in comparison.plan.creations):
+        command = f"zkboot delete {quote_for_shell(comparison.path)}"  # no restore can go back to a znode that does not exist
+    return (
+        f"to undo this, run `{command}`. The stream is off or interrupted, so that also takes back the clients' later writes in"
+        " the subtree"
+    )
 
 
 def _write_mark(session: Session, command: str) -> None:
-    with suppress(StaleState):  # an operator has deleted a copied /zkboot
+    # An operator may have deleted a copied /zkboot, or the server may not have the super user's new password yet.
+    with suppress(ZkbootError):
         live_znodes.commit_transaction(session, [CounterIncrement(command_marks.MARK_BY_COMMAND[command], THROWAWAY_CHILD, None)])
 
 

@@ -31,6 +31,7 @@ MAX_FREE_DISK_SHARE = 0.5
 LOG_BYTES_PER_INCREMENT = 90
 # These rates only serve the plan's estimate.
 INCREMENTS_PER_SECOND = 25_000
+VERSION_WRITES_PER_SECOND = 50_000
 ZNODES_PER_SECOND = 10_000
 REQUESTS_PER_SECOND = 200
 LOG_BYTES_PER_SECOND = 20 << 20
@@ -141,6 +142,7 @@ def _estimate_log_bytes(plan: SubtreePlan) -> int:
 def estimate_seconds(plan: SubtreePlan) -> int:
     return 1 + round(
         plan.counter_increment_count / INCREMENTS_PER_SECOND
+        + plan.version_write_count / VERSION_WRITES_PER_SECOND
         + len(plan.ordered_changes) / ZNODES_PER_SECOND
         + (len(plan.acl_changes) + 2 * len(plan.counter_advances)) / REQUESTS_PER_SECOND
         + _estimate_log_bytes(plan) / LOG_BYTES_PER_SECOND

@@ -3,32 +3,34 @@
 The data and the ACLs of a znode count apart. For each of the two, `SessionChanges` notes how the selected sessions found the
 znode, and whether somebody else has written it since:
 
-    the writes of one znode's data     the undo
-    A, wrong                           writes A
-    A, wrong, B                        leaves B, and names a conflict
-    A, wrong, B, wrong                 writes B
-    A, wrongly deleted, empty parent   writes A
+    the writes of one znode's data                 the undo
+    A, wrong                                       writes A
+    A, wrong, the same bytes by somebody else      writes A
+    A, wrong, B                                    leaves B, and names a conflict
+    A, wrong, B, wrong                             writes B
+    A, wrong, B, a restore that takes B back       writes A
+    A, wrong, a restore that writes A, B           leaves B
+    A, wrongly deleted, empty parent               writes A
+    A, wrongly deleted, its parent is deleted      leaves both deleted, and names a conflict
+    A, wrongly deleted, its container expires      creates both
+
+`known_znodes` has the changes that are never selected.
 """
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Sequence
 from typing import NamedTuple
 
+from zkboot.history.session_runs import MAX_PAUSE_SECONDS
 from zkboot.history.session_selection import SessionRange, SessionSelection
 from zkboot.history.znode_events import name_action
 from zkboot.history.znode_paths import is_in_any_subtree, list_ancestors
-from zkboot.subtree.diff import ZnodesByPath, remove_create_permission
+from zkboot.subtree.conflicts import MAX_SESSIONS_IN_COMMAND, Conflict
+from zkboot.subtree.diff import ZnodesByPath, is_blocked, remove_create_permission
+from zkboot.subtree.known_znodes import find_reason_to_keep
 from zkboot.zookeeper.file_formats.transactions import DELETE_CONTAINER, TransactionHeader, ZnodeChange
 from zkboot.zookeeper.file_formats.znode_tree import OPEN_ACL, Znode, parent_path
 
-
-class Conflict(NamedTuple):
-    """A znode that stays as it is, because somebody else has written it after the selected sessions."""
-
-    path: str
-    later_change: str  # such as "deleted"
-    before_zxid: int  # the selected change that is not taken back; 0 if that change has created the znode
-    takes_more: bool  # whether a command for the whole znode would also change children, or its other half: data or ACLs
-    own_zxid: int = 0  # if the last writer is a selected session: the last later change of these sessions
+OCCUPIED_BY_EPHEMERAL = "created again as an ephemeral znode"
 
 
 class UndoTarget(NamedTuple):
@@ -45,7 +47,10 @@ class _Write(NamedTuple):
     found: Znode | None
     first_zxid: int
     left: Znode | None
+    sessions: tuple[int, ...]
     is_overtaken: bool = False  # whether somebody else has written since
+    later_sessions: tuple[int | None, ...] = ()  # as in `Conflict`
+    is_undone: bool = False  # whether a restore has brought back what was found, so that later writes are no conflict
     empty_parent: Znode | None = None  # what a client has created in the place of the deleted znode
     is_deleted_again: bool = False  # whether a client has deleted that again, which counts only while the znode is missing
 
@@ -61,70 +66,114 @@ class SessionChanges:
         self._acls: dict[str, _Write] = {}
         self._needed_parents: set[str] = set()  # the ancestors of the znodes that the selected sessions have deleted
         self._emptied_paths: set[str] = set()  # those of them that the server has deleted
+        self._deleter_by_parent: dict[str, int] = {}  # those of them that another client has deleted
         # The parents that may come back, as anybody has last deleted them, but without the selected writes.
         self._deleted_parents: dict[str, Znode] = {}
-        self._written_again: set[str] = set()  # the znodes that a selected session has written last, after `until_zxid`
-        self._last_own_zxid = 0  # the last of these writes
+        self._row_ends: dict[int, TransactionHeader] = {}  # of the sessions that have written a selected znode later
         self.restore_sessions: set[int] = set()  # the sessions of `zkboot restore`
         self.used_ranges: set[SessionRange] = set()
-        self.ephemerals: dict[str, Znode] = {}  # the other sessions' ephemeral znodes that were changed, as they were found
+        self.has_matching_change = False  # whether the selection's patterns have matched
+        self.deleted_ephemerals: dict[str, Znode] = {}  # those of other sessions
+        self.exempt_paths: dict[str, str] = {}  # the znodes with a change that must stay, each with the reason
 
     @property
     def paths(self) -> set[str]:
         """The znodes whose live state the undo needs, with their ancestors."""
-        changed = {*self._data, *self._acls, *self.ephemerals}
+        changed = {*self._data, *self._acls, *self.deleted_ephemerals}
         return changed.union(list_ancestors(changed))
+
+    @property
+    def has_earlier_run(self) -> bool:
+        """Whether a restore has already taken back one of the selected changes."""
+        return any(write.is_undone for writes in (self._data, self._acls) for write in writes.values())
 
     def observe(self, header: TransactionHeader, change: ZnodeChange, old: Znode | None, new: Znode | None) -> None:
         """Note a change that has turned the znode `old` into `new`."""
         path, znode = change.path or "/", old or new
         if znode is None:
             return
-        action = name_action(change)
-        selected_by = self._find_selecting_range(header, action, path, znode)
-        if selected_by:
-            self.used_ranges.add(selected_by)
-            if znode.kind == "ephemeral":
+        # A transaction can create a znode, and then write it again. That is part of the creation.
+        action = "created" if new and new.stat.czxid == header.zxid else name_action(change)
+        is_restore = header.session in self.restore_sessions
+        is_selected = self._select(header, action, path, znode)
+        if is_restore and _is_unblocking(old, new) and self._finish_creation(path, new, is_selected):
+            return
+        if znode.kind == "ephemeral":
+            if new is None:
+                self._forget_ephemeral(path)
+            if is_selected and (old is None or new is None or old.stat.ephemeral_owner == header.session):
                 if old and old.stat.ephemeral_owner != header.session:
-                    self.ephemerals.setdefault(path, old)
+                    self.deleted_ephemerals[path] = old
                 return
         has_expired = header.kind == DELETE_CONTAINER
         # Without the selected deletions, such a container would have kept a child.
         is_emptied = has_expired and path in self._needed_parents and path not in self._deleted_parents
         if is_emptied:
             self._emptied_paths.add(path)
-        has_counted = znode.stat.children_ever_created and (selected_by or path in self._data)
+        has_counted = znode.stat.children_ever_created and (is_selected or path in self._data)
         if new is None and (path in self._needed_parents or has_counted):
-            self._note_deleted_parent(path, znode)
+            self._note_deleted_parent(header, path, znode)
         written = {"changed": [self._data], "ACLs changed": [self._acls]}.get(action, [self._data, self._acls])
+        if is_selected or is_emptied:
+            selected = _Write(old, header.zxid, new, (header.session,))
+            for writes in written:
+                _note_selected_write(writes, path, selected)
+            if new is None:
+                self._note_selected_deletion(path)
+            return
         for writes in written:
-            if selected_by or is_emptied:
-                _note_selected_write(writes, path, _Write(old, header.zxid, new))
-            elif write := writes.get(path):
-                if header.session in self.restore_sessions:
-                    # The undo of a later mistake, or of an undo, can bring back what the selected sessions had left.
-                    is_overtaken = not _is_as_left(write, new, writes is self._data)
-                    writes[path] = write._replace(is_overtaken=is_overtaken, is_deleted_again=False)
-                else:
-                    writes[path] = _after_other_write(write, old, new, has_expired)
-        if new is None and (selected_by or is_emptied):
-            self._note_selected_deletion(path)
-        elif not selected_by and (path in self._data or path in self._acls):
-            self._note_later_writer(header, action, path)
+            if write := writes.get(path):
+                is_data = writes is self._data
+                write = (
+                    _after_restore(write, new, is_data)
+                    if is_restore
+                    else _after_other_write(write, old, new, is_data, has_expired)
+                )
+                if write.is_overtaken or write.is_deleted_again or _has_own_acls(write.empty_parent, write.found):
+                    write = _with_later_session(write, header.session)
+                    self._row_ends[header.session] = header
+                writes[path] = write
+        if (end := self._row_ends.get(header.session)) and header.time_ms - end.time_ms <= 1000 * MAX_PAUSE_SECONDS:
+            self._row_ends[header.session] = header
 
-    def _note_later_writer(self, header: TransactionHeader, action: str, path: str) -> None:
-        if self._selection.find_range(header.session, action, zxid=0):
-            self._written_again.add(path)
-            self._last_own_zxid = header.zxid
-        else:
-            self._written_again.discard(path)
+    def _select(self, header: TransactionHeader, action: str, path: str, znode: Znode) -> bool:
+        """Return whether the change is to be taken back, and note what the selection has matched."""
+        selected_by = self._selection.find_range(header.session, action, header.zxid)
+        if selected_by is None or not is_in_any_subtree(path, [self._path]):
+            return False
+        if self._selection.action and znode.stat.czxid == header.zxid:  # created and deleted in one transaction
+            return False
+        is_protected = is_in_any_subtree(path, self._protected_paths)
+        if is_protected and action != "ACLs changed":
+            return False
+        self.used_ranges.add(selected_by)
+        if not self._selection.matches(path):
+            return False
+        self.has_matching_change = True
+        if is_protected:
+            self.exempt_paths[path] = "its ACLs were changed, and only the super user may set them back: docs/acls.md"
+            return False
+        is_own_creation = (write := self._data.get(path)) and write.found is None
+        if path != self._path and not is_own_creation and (reason := find_reason_to_keep(path, action)):
+            self.exempt_paths[path] = reason
+            return False
+        return True
 
-    def _find_selecting_range(self, header: TransactionHeader, action: str, path: str, znode: Znode) -> SessionRange | None:
-        found = self._selection.find_range(header.session, action, header.zxid)
-        if found is None or not is_in_any_subtree(path, [self._path]) or is_in_any_subtree(path, self._protected_paths):
-            return None
-        # A transaction can create a znode, and then write it again. That is part of the creation.
-        return None if self._selection.action and znode.stat.czxid == header.zxid else found
+    def _finish_creation(self, path: str, unblocked: Znode | None, is_selected: bool) -> bool:
+        """Take the unblocking of a parent for a part of its creation, and return whether nothing else is to be noted.
+
+        If the unblocking were taken back by itself, no client could create a child there.
+        """
+        if (write := self._acls.get(path)) and write.found is None:
+            self._acls[path] = write._replace(left=unblocked)
+            return True
+        return is_selected
+
+    def _forget_ephemeral(self, path: str) -> None:
+        """The selected writes of an ephemeral znode end with that znode."""
+        for writes in (self._data, self._acls):
+            if (write := writes.get(path)) and write.found and write.found.kind == "ephemeral":
+                del writes[path]
 
     def _note_selected_deletion(self, path: str) -> None:
         if not (self._data[path].found or self._acls[path].found):
@@ -132,24 +181,29 @@ class SessionChanges:
         elif parent_path(path) not in self._needed_parents:
             self._needed_parents.update(list_ancestors([path]))
 
-    def _note_deleted_parent(self, path: str, znode: Znode) -> None:
+    def _note_deleted_parent(self, header: TransactionHeader, path: str, znode: Znode) -> None:
         data, acls = self._data.get(path), self._acls.get(path)
         found = _combine(data and data.found, acls and acls.found, znode) or znode
         undone, _ = _keep_later_writes(found, znode, data, acls)
         former = self._deleted_parents.get(path, undone)
         self._deleted_parents[path] = _with_highest_counter(former if _is_empty_parent(znode) else undone, former, znode)
+        if self._selection.find_range(header.session, "deleted", header.zxid):
+            self._deleter_by_parent.pop(path, None)
+        elif header.kind != DELETE_CONTAINER and header.session not in self.restore_sessions and znode.kind != "ephemeral":
+            self._deleter_by_parent[path] = header.session
+            self._row_ends[header.session] = header
 
     def observe_live(self, streamed: ZnodesByPath, live: ZnodesByPath) -> None:
         """Note the writes that came after the end of the stream, which has led to the znodes `streamed`."""
-        for writes, version in ((self._data, "mzxid"), (self._acls, "aversion")):
+        for writes in (self._data, self._acls):
             for path, write in writes.items():
                 old, new = streamed.get(path), live.get(path)
                 if old and new and old.stat.czxid == new.stat.czxid:
-                    is_written = getattr(old.stat, version) != getattr(new.stat, version)
+                    is_written = not _has_same_value(old, new, writes is self._data)
                 else:
                     is_written = old is not new and not (old is None and _is_empty_parent(new))
                 if is_written:
-                    writes[path] = write._replace(is_overtaken=True)
+                    writes[path] = write._replace(is_overtaken=True, later_sessions=write.later_sessions or (None,))
 
     def choose_target(self, streamed: ZnodesByPath, live: ZnodesByPath) -> UndoTarget:
         """Return what the undo leads to. `live` has the `paths` that exist now."""
@@ -160,52 +214,117 @@ class SessionChanges:
         for path in sorted(self._data.keys() | self._acls.keys()):
             data, acls, now = self._data.get(path), self._acls.get(path), live.get(path)
             found = _combine(data and data.found, acls and acls.found, now)
+            if found and found.kind == "ephemeral" and not (now and now.stat.czxid == found.stat.czxid):
+                continue
             if found and now and data and acls and _is_leaf_with_own_acls(data.empty_parent, found, now):
                 data, acls = data._replace(is_overtaken=True), acls._replace(is_overtaken=True)
             writes = [write for write in (data, acls) if write]
             overtaken = [write for write in writes if write.is_overtaken or (write.is_deleted_again and not now)]
+            later_change = ""
             if found is None:
                 if now and overtaken:
-                    conflicts[path] = Conflict(path, "changed", 0, bool(now.stat.children_ever_created))
+                    later_change = "changed"
                 elif now:
                     created_paths.append(path)
-                continue
-            found = _with_highest_counter(found, self._deleted_parents.get(path, found))
-            if now is None:
-                later_change = "deleted" if overtaken else ""
-                (only_as_parents if overtaken or path in self._emptied_paths else znodes)[path] = found
-            elif now.kind == "ephemeral":
-                later_change = "created again as an ephemeral znode"
+            elif now and now.kind == "ephemeral" != found.kind:
+                later_change = OCCUPIED_BY_EPHEMERAL
             else:
-                znodes[path], later_change = _keep_later_writes(found, now, data, acls)
-            if later_change:
-                first = min(overtaken or writes, key=lambda write: write.first_zxid)
-                own_zxid = self._last_own_zxid if path in self._written_again else 0
-                conflicts[path] = Conflict(path, later_change, first.first_zxid, _takes_more(first.found, found, now), own_zxid)
-        for path in list(list_ancestors(znodes)):
-            if path in znodes:
-                continue
+                found = _with_highest_counter(found, self._deleted_parents.get(path, found))
+                if now:
+                    znodes[path], later_change = _keep_later_writes(found, now, data, acls)
+                else:
+                    later_change = "deleted" if overtaken else ""
+                    (only_as_parents if overtaken or path in self._emptied_paths else znodes)[path] = found
+            if later_change and (open_writes := [write for write in overtaken or writes if not write.is_undone]):
+                conflicts[path] = self._make_conflict(path, later_change, open_writes)
+        conflicts |= self._leave_deleted_branches(znodes, streamed, live)
+        blocked = (path for path, former in self._deleted_parents.items() if path in live and is_blocked(live[path], former))
+        for path in {*list_ancestors(znodes), *blocked} - znodes.keys():
             former = self._deleted_parents.get(path)
             if (now := live.get(path)) and former:
-                znodes[path] = _with_data_of(former, now) if _is_blocked(now, former) else _with_highest_counter(now, former)
+                znodes[path] = _with_data_of(former, now) if is_blocked(now, former) else _with_highest_counter(now, former)
             elif now is None and (missing := former or only_as_parents.get(path) or streamed.get(path)):
                 znodes[path] = missing
                 conflicts.pop(path, None)
-        return UndoTarget(znodes, tuple(created_paths), tuple(conflicts.values()))
+        return UndoTarget(znodes, tuple(created_paths), tuple(sorted(conflicts.values())))
+
+    def _leave_deleted_branches(
+        self, znodes: dict[str, Znode], streamed: ZnodesByPath, live: ZnodesByPath
+    ) -> dict[str, Conflict]:
+        """Take out of `znodes` those whose parent another client has deleted, and return a conflict for each such branch."""
+        deleters: dict[str, int | None] = {}
+        for path in list_ancestors(znodes):
+            if now := live.get(path):
+                if now.kind == "ephemeral":
+                    deleters[path] = now.stat.ephemeral_owner
+            elif path in self._deleter_by_parent:
+                deleters[path] = self._deleter_by_parent[path]
+            elif path in streamed and streamed[path].kind == "persistent":
+                deleters[path] = None
+        writes_by_top: dict[str, list[_Write]] = {}
+        for path in list(znodes) if deleters else ():
+            if deleted := [name for name in (path, *list_ancestors([path])) if name in deleters]:
+                del znodes[path]
+                write = self._data.get(path) or self._acls[path]
+                writes_by_top.setdefault(deleted[-1], []).append(write._replace(later_sessions=tuple(map(deleters.get, deleted))))
+        return {
+            top: self._make_conflict(top, OCCUPIED_BY_EPHEMERAL if top in live else "deleted with its branch", writes)
+            for top, writes in writes_by_top.items()
+        }
+
+    def _make_conflict(self, path: str, later_change: str, writes: Sequence[_Write]) -> Conflict:
+        later_sessions = tuple({session: None for write in writes for session in write.later_sessions}) or (None,)
+        sessions = tuple({session for write in writes for session in write.sessions})
+        row_ends = (self._row_ends[session].zxid for session in later_sessions if session and session in self._row_ends)
+        until_zxid = 0 if later_change == OCCUPIED_BY_EPHEMERAL else max(row_ends, default=0)
+        return Conflict(path, later_change, later_sessions, sessions, min(write.first_zxid for write in writes), until_zxid)
 
 
 def _note_selected_write(writes: dict[str, _Write], path: str, write: _Write) -> None:
     earlier = writes.get(path)
-    writes[path] = earlier._replace(left=write.left) if earlier and not earlier.is_overtaken else write
+    if earlier and not earlier.is_overtaken:
+        sessions = earlier.sessions if write.sessions[0] in earlier.sessions else earlier.sessions + write.sessions
+        write = earlier._replace(left=write.left, sessions=sessions[: MAX_SESSIONS_IN_COMMAND + 1], is_undone=False)
+    writes[path] = write
 
 
-def _after_other_write(write: _Write, old: Znode | None, new: Znode | None, has_expired: bool) -> _Write:
-    """An empty parent may come and go in the place of a deleted znode. Any other write overtakes the selected ones."""
+def _with_later_session(write: _Write, session: int) -> _Write:
+    is_known = session in write.later_sessions or len(write.later_sessions) > MAX_SESSIONS_IN_COMMAND
+    return write if is_known else write._replace(later_sessions=(*write.later_sessions, session))
+
+
+def _after_restore(write: _Write, new: Znode | None, is_data: bool) -> _Write:
+    """A restore can bring back what was found. The undo of a later mistake, or of an undo, can bring back what was left."""
+    found, is_overtaken = write.found, not _is_as_left(write, new, is_data)
+    is_undone = _has_same_value(found, new, is_data) if found and new else found is new
+    if is_undone and found and new and not found.stat.children_ever_created and found.kind == new.kind != "ttl":
+        found = new  # so that a second run holds each znode only once
+    later_sessions = write.later_sessions if is_overtaken else ()
+    return write._replace(
+        found=found, is_overtaken=is_overtaken, later_sessions=later_sessions, is_undone=is_undone, is_deleted_again=False
+    )
+
+
+def _after_other_write(write: _Write, old: Znode | None, new: Znode | None, is_data: bool, has_expired: bool) -> _Write:
+    """An empty parent may come and go in the place of a deleted znode. Any other new value overtakes the selected writes."""
     if write.left is None and new is None:
         return write._replace(is_deleted_again=not has_expired)
     if write.left is None and old is None and _is_empty_parent(new):
         return write._replace(empty_parent=new, is_deleted_again=False)
+    if write.left and old and new and _has_same_value(old, new, is_data):
+        return write
     return write._replace(is_overtaken=True)
+
+
+def _has_same_value(znode: Znode, other: Znode, is_data: bool) -> bool:
+    return znode.data_or_none == other.data_or_none if is_data else set(znode.acl) == set(other.acl)
+
+
+def _is_unblocking(old: Znode | None, new: Znode | None) -> bool:
+    """Whether the first change of a znode's ACLs has only added the permission to create children."""
+    if not (old and new and (old.stat.aversion, new.stat.aversion) == (0, 1)):
+        return False
+    return set(old.acl) == set(remove_create_permission(new.acl))
 
 
 def _is_empty_parent(znode: Znode | None) -> bool:
@@ -213,36 +332,27 @@ def _is_empty_parent(znode: Znode | None) -> bool:
     return znode is not None and not (znode.data or znode.stat.version or znode.stat.aversion) and znode.kind != "ephemeral"
 
 
+def _has_own_acls(created: Znode | None, found: Znode | None) -> bool:
+    return created is not None and found is not None and set(created.acl) not in (set(found.acl), set(OPEN_ACL))
+
+
 def _is_leaf_with_own_acls(created: Znode | None, found: Znode, now: Znode) -> bool:
     """Whether an empty znode was not created as a parent, but to have its ACLs."""
-    is_parent = now.stat.children_ever_created or found.stat.children_ever_created
-    return created is not None and not is_parent and set(created.acl) not in (set(found.acl), set(OPEN_ACL))
+    return not (now.stat.children_ever_created or found.stat.children_ever_created) and _has_own_acls(created, found)
 
 
-def _takes_more(version: Znode | None, found: Znode, now: Znode | None) -> bool:
-    """Whether a restore of the whole subtree to that `version` would lead to anything but the znode that was `found`."""
-    if version is None or any(znode and znode.stat.children_ever_created for znode in (found, now)):
-        return True
-    return version.data_or_none != found.data_or_none or set(version.acl) != set(found.acl)
-
-
-def _is_as_left(write: _Write, znode: Znode | None, compares_data: bool) -> bool:
+def _is_as_left(write: _Write, znode: Znode | None, is_data: bool) -> bool:
     # An empty parent that a restore brings back may have the ACLs that a client had set in the meantime.
-    if znode is None or (write.left is None and _is_empty_parent(znode) and compares_data):
+    if znode is None or (write.left is None and _is_empty_parent(znode) and is_data):
         return write.left is None
     left = write.left or write.empty_parent
-    return left is not None and (znode.data_or_none == left.data_or_none if compares_data else set(znode.acl) == set(left.acl))
-
-
-def _is_blocked(now: Znode, found: Znode) -> bool:
-    """Whether an interrupted restore has created this parent, and has not finished raising its counter."""
-    return now.stat.czxid != found.stat.czxid and set(now.acl) == set(remove_create_permission(found.acl))
+    return left is not None and _has_same_value(znode, left, is_data)
 
 
 def _combine(with_data: Znode | None, with_acls: Znode | None, now: Znode | None) -> Znode | None:
     """Return one znode with the data and the ACLs that were found. What no selected session has replaced is taken from `now`."""
     found = with_acls or with_data
-    if found is None or with_data is with_acls:
+    if found is None or with_data is with_acls or (with_acls is None and now and found.acl == now.acl):
         return found
     return _with_data_of(found, with_data or now or found)._replace(acl=(with_acls or now or found).acl)
 
@@ -253,14 +363,14 @@ def _keep_later_writes(found: Znode, now: Znode, data: _Write | None, acls: _Wri
     if data and data.is_overtaken and now.data_or_none != found.data_or_none:
         found = _with_data_of(found, now)
         later_changes.append("data")
-    if acls and acls.is_overtaken and set(now.acl) != set(found.acl) and not _is_blocked(now, found):
+    if acls and acls.is_overtaken and set(now.acl) != set(found.acl) and not is_blocked(now, found):
         found = found._replace(acl=now.acl)
         later_changes.append("ACLs")
     return found, f"given other {' and '.join(later_changes)}" if later_changes else ""
 
 
 def _with_data_of(znode: Znode, other: Znode) -> Znode:
-    return znode._replace(data=other.data, data_is_null=other.data_is_null)
+    return znode._replace(data=other.data, data_is_null=other.data_is_null, stat=znode.stat._replace(version=other.stat.version))
 
 
 def _with_highest_counter(znode: Znode, *others: Znode) -> Znode:

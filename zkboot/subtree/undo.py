@@ -1,16 +1,16 @@
 """`zkboot restore --path --session`: takes back the changes of some sessions, and keeps everybody else's work.
 
 The stream is replayed from the restore point to the present, and `session_changes` decides. Only the znodes that the sessions
-have changed are read from the ensemble, so no write to another znode can stop the command.
+have changed are read from the ensemble. A znode that a client writes during the undo is skipped. A further comparison then
+decides what that write means, as if it had come before the command.
 """
 
 import itertools
-import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import NamedTuple
 
 from zkboot.backup.repository import BackupRepository
-from zkboot.errors import UnknownFact, UsageError
+from zkboot.errors import UnknownFact, UsageError, ZkbootError, remaining_work_on_signal
 from zkboot.history import command_marks, past_znodes
 from zkboot.history.printed_commands import format_history_command
 from zkboot.history.session_selection import SessionSelection
@@ -19,14 +19,18 @@ from zkboot.operator.preconditions import CommandRefused
 from zkboot.stream import search
 from zkboot.stream.lineage_markers import find_kept_zxids
 from zkboot.stream.point_in_time import RestoreChain, RestorePoint
-from zkboot.subtree import counters, live_znodes, planner
-from zkboot.subtree.caveats import UPLOAD_WAIT_SECONDS, MissingEphemeral, find_missing_ephemerals
-from zkboot.subtree.diff import ZnodesByPath
+from zkboot.subtree import counters, live_znodes, planner, writer
+from zkboot.subtree.caveats import find_missing_ephemerals
+from zkboot.subtree.diff import SubtreePlan, ZnodesByPath
 from zkboot.subtree.live_ensemble import LiveEnsemble
 from zkboot.subtree.planner import SubtreeComparison
 from zkboot.subtree.session_changes import SessionChanges, find_deletable_paths
+from zkboot.subtree.stream_wait import find_newest_zxid, list_until_uploaded
+from zkboot.text import quote_for_shell
+from zkboot.zookeeper.file_formats.log_blocks import LogBlock
+from zkboot.zookeeper.protocol.client_session import Session
 
-UPLOAD_POLL_SECONDS = 0.5
+MAX_PASSES = 4  # each pass has only the znodes that clients have written during the pass before
 
 
 class UndoRequest(NamedTuple):
@@ -43,6 +47,61 @@ class _Replay(NamedTuple):
     end: RestoreChain  # the last transaction that was read, with the latest listing of the stream
 
 
+class Undo:
+    """One run of the command. `comparison` is always the newest one, so after `write` it says what is left."""
+
+    def __init__(self, ensemble: LiveEnsemble, repository: BackupRepository, cluster_id: str, request: UndoRequest) -> None:
+        self._ensemble, self._repository, self._cluster_id = ensemble, repository, cluster_id
+        self.comparison = compare_with_found_znodes(ensemble, repository, cluster_id, request)
+        # The operator confirms this selection. Later changes of its sessions are not part of it.
+        self.request = request._replace(selection=self.comparison.selection or request.selection)
+
+    def compare_again(self) -> None:
+        """Raises what `compare_with_found_znodes` raises."""
+        former = self.comparison
+        # Two whole comparisons would need twice the memory.
+        self.comparison = former._replace(
+            past=former.past._replace(tree={}, read_newest=lambda top, zxid: {}),
+            plan=SubtreePlan((), (), (), (), (), former.plan.kept_paths),
+        )
+        del former
+        self.comparison = compare_with_found_znodes(self._ensemble, self._repository, self._cluster_id, self.request)
+
+    def write(self, session: Session, log: Callable[[str], None]) -> None:
+        """Write the plan, whatever the clients write meanwhile. Raises ZkbootError, UnknownFact."""
+        lost_versions: dict[str, int] = {}
+        for number in range(1, MAX_PASSES + 1):
+            skipped_paths = self._write_plan(session, log, has_written=number > 1)
+            lost_versions |= {
+                path: version for path, version in self.comparison.lost_versions.items() if path not in skipped_paths
+            }
+            if number == MAX_PASSES or not (skipped_paths or self._lacks_newest_writers()):
+                break
+            log("clients have written some of these znodes meanwhile: comparing again")
+            try:
+                with remaining_work_on_signal(f"most writes are done; {writer.RETRY_ADVICE}"):
+                    self.compare_again()
+            except ZkbootError as error:
+                log(f"the comparison has failed: {error.problem.removesuffix(': nothing was done')}")
+                break
+        self.comparison = self.comparison._replace(lost_versions=lost_versions, skipped_paths=tuple(sorted(skipped_paths)))
+
+    def _write_plan(self, session: Session, log: Callable[[str], None], has_written: bool) -> set[str]:
+        ensemble = self._ensemble
+        plan_writer = writer.PlanWriter(
+            self.comparison.plan, ensemble.max_transaction_bytes, ensemble.capacity, skips_overtaken=True
+        )
+        writer.write_plan(session, plan_writer, log, has_written)
+        return plan_writer.skipped_paths
+
+    def _lacks_newest_writers(self) -> bool:
+        """Whether a working stream will soon show who has written a znode, or as which kind."""
+        comparison = self.comparison
+        has_unknown_kind = any(change.current is None for change in comparison.kind_changes)
+        has_unknown_writer = any(None in conflict.later_sessions for conflict in comparison.conflicts)
+        return (has_unknown_kind or has_unknown_writer) and not comparison.stream_warning
+
+
 def compare_with_found_znodes(
     ensemble: LiveEnsemble, repository: BackupRepository, cluster_id: str, request: UndoRequest
 ) -> SubtreeComparison:
@@ -57,11 +116,11 @@ def compare_with_found_znodes(
             f"`{format_history_command(path)}` has what the backups can bring back",
         )
     with ensemble.open_session() as session:
-        top = planner.find_highest_missing_ancestor(session, path)
+        top = planner.find_highest_damaged_ancestor(session, path)
         live_znodes.commit_empty_transactions(session, 1)  # an idle ensemble would upload its last sessions only a minute later
         live_zxid = session.client.last_zxid
         identity = session.read_identity()
-    listings = _list_until_uploaded(repository, cluster_id, request.before, live_zxid)
+    listings = list_until_uploaded(repository, cluster_id, request.before, live_zxid)
     for chain in listings:
         search.require_members_past(chain)
         if not chain.gap_reason:
@@ -77,55 +136,47 @@ def compare_with_found_znodes(
     _require_selected_changes(request, chain, changes, end, live_zxid)
     with ensemble.open_session() as session:
         session.await_result(session.client.sync_async("/"))
-        live, unread_parents = live_znodes.read_live_znodes(session, top, changes.paths.__contains__)
+        live, unread_parents = live_znodes.read_named_znodes(session, changes.paths, streamed)
     changes.observe_live(streamed, live)
     target = changes.choose_target(streamed, live)
     znodes = counters.with_needed_counters(
-        repository, chain, target.znodes, counters.LaterUse({}, target.znodes.keys(), {}), top, path
+        repository, chain, target.znodes, counters.LaterUse({}, target.znodes.keys()), top, path
     )
     newer = find_deletable_paths(target.created_paths, live, unread_parents) if request.delete_newer else set()
     current = {name: znode for name, znode in live.items() if name in znodes or name in newer}
     past = planner.make_past_subtree(chain, znodes, lambda top, zxid: streamed)
-    comparison = planner.compare_znodes(ensemble, path, past, current, request.delete_newer, request.reuse_numbers)
+    selection = request.selection._replace(until_zxid=request.selection.until_zxid or end.last_zxid)
+    comparison = planner.compare_znodes(ensemble, path, past, current, request.delete_newer, request.reuse_numbers, selection)
+    conflict_paths = {conflict.path for conflict in target.conflicts}
     return comparison._replace(
         plan=comparison.plan._replace(kept_paths=tuple(name for name in target.created_paths if name not in newer)),
-        missing_ephemerals=_find_unrestored_ephemerals(changes.ephemerals, live),
-        selection=request.selection,
-        conflicts=tuple(conflict for conflict in target.conflicts if conflict.before_zxid or request.delete_newer),
+        kind_changes=tuple(change for change in comparison.kind_changes if change.current or change.path not in conflict_paths),
+        missing_ephemerals=tuple(find_missing_ephemerals(changes.deleted_ephemerals, live)),
+        conflicts=target.conflicts,
+        exempt_paths=dict(sorted(changes.exempt_paths.items())),
+        has_earlier_run=changes.has_earlier_run,
         stream_warning=_describe_unknown_changes(end.last_zxid) if end.last_zxid < live_zxid else "",
     )
-
-
-def _list_until_uploaded(
-    repository: BackupRepository, cluster_id: str, point: RestorePoint, live_zxid: int
-) -> Iterator[RestoreChain]:
-    """Yield the chain to the restore point again and again, until its stream has `live_zxid`, or should have had it long ago."""
-    deadline = time.monotonic() + UPLOAD_WAIT_SECONDS
-    while True:
-        is_late = time.monotonic() >= deadline
-        chain = search.find_restore_chain(repository, point, cluster_id)
-        yield chain
-        if is_late or _find_newest_zxid(chain) >= live_zxid:
-            return
-        time.sleep(UPLOAD_POLL_SECONDS)
-
-
-def _find_newest_zxid(chain: RestoreChain) -> int:
-    return max((segment.last_zxid for segment in chain.stream.segments), default=0)
 
 
 def _replay(
     repository: BackupRepository, chain: RestoreChain, later_listings: Iterable[RestoreChain], top: str, request: UndoRequest
 ) -> _Replay:
     """Follow the subtree from the restore point up to the end of the stream, or up to its first gap."""
-    tree = past_znodes.read_subtree_at(repository, chain, top, branch=request.path)
     changes = SessionChanges(request.path, request.selection, PROTECTED_PATHS)
+
+    def note_restores(blocks: Iterator[LogBlock]) -> Iterator[LogBlock]:
+        for block in blocks:
+            marks = command_marks.find_marked_sessions(block)
+            changes.restore_sessions.update(session for session, command in marks if command == "restore")
+            yield block
+
+    # If the selected session is that of a restore, its mark lies before the restore point.
+    tree = past_znodes.read_subtree_at(repository, chain, top, branch=request.path, watch=note_restores)
     end = chain
     for listed in itertools.chain([chain], later_listings):
         end = listed._replace(last_zxid=end.last_zxid)
-        for block in past_znodes.read_later_blocks(end):
-            marks = command_marks.find_marked_sessions(block)
-            changes.restore_sessions.update(session for session, command in marks if command == "restore")
+        for block in note_restores(past_znodes.read_later_blocks(end)):
             for record in block.find_records_containing(tree.relevant_byte_patterns):
                 tree.apply_transaction(record, "the stream", changes.observe)
             end = end._replace(last_zxid=block.last_zxid)
@@ -163,6 +214,12 @@ def _require_selected_changes(
             f" after {chain.last_zxid:#x}{until}: nothing was done",
             f"{listing} shows who has changed what",
         )
+    if selection.patterns and not changes.has_matching_change:
+        patterns = " or ".join(map(quote_for_shell, selection.patterns))
+        raise CommandRefused(
+            f"{selection.describe()} changed no znode in the subtree that matches {patterns}: nothing was done",
+            f"write the whole path, with * for any part of one name. {listing} shows who has changed what",
+        )
 
 
 def _make_gap_error(request: UndoRequest, chain: RestoreChain, reason: str) -> Exception:
@@ -171,18 +228,9 @@ def _make_gap_error(request: UndoRequest, chain: RestoreChain, reason: str) -> E
         f"`{format_history_command(request.path)} --below` has the commands for the changes that are known. For the others, see"
         " docs/backup-and-recovery.md#move-a-subtree-back-in-time"
     )
-    if _find_newest_zxid(chain) <= chain.last_zxid or search.may_gap_still_be_filled(chain):
+    if find_newest_zxid(chain) <= chain.last_zxid or search.may_gap_still_be_filled(chain):
         return UnknownFact(problem, f"run the command again in a minute. If that does not help, {listing}")
     return CommandRefused(problem, listing)
-
-
-def _find_unrestored_ephemerals(found: ZnodesByPath, live: ZnodesByPath) -> tuple[MissingEphemeral, ...]:
-    intact = {
-        path: live[path]
-        for path, znode in found.items()
-        if path in live and (live[path].data, set(live[path].acl)) == (znode.data, set(znode.acl))
-    }
-    return tuple(find_missing_ephemerals(found, intact))
 
 
 def _describe_unknown_changes(streamed_zxid: int) -> str:

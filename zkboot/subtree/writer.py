@@ -2,14 +2,13 @@
 
 import secrets
 import time
-from collections.abc import Callable, Iterable, Iterator
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 
 from zkboot.backup import progress
 from zkboot.errors import EndedBySignal, StaleState, UnknownFact, ZkbootError
 from zkboot.subtree import diff, live_znodes
-from zkboot.subtree.diff import AclChange, PlannedChange, SubtreePlan
-from zkboot.subtree.live_ensemble import LiveEnsemble
+from zkboot.subtree.diff import PlannedChange, SubtreePlan
 from zkboot.subtree.server_load import CommitLogBudget, ServerCapacity
 from zkboot.text import escape_unprintable
 from zkboot.zookeeper.protocol.client_session import Session
@@ -21,59 +20,47 @@ RETRY_ADVICE = "run the command again: it writes what is still missing"
 PROGRESS_LINE_SECONDS = 5.0
 
 
-def apply_subtree_plan(
-    ensemble: LiveEnsemble, plan: SubtreePlan, log: Callable[[str], None], begin: Callable[[Session], None] = lambda session: None
-) -> None:
-    """Write the plan's changes. If the ensemble refuses a change, or a signal arrives, the error says how much was written.
+def write_plan(session: Session, writer: "PlanWriter", log: Callable[[str], None], has_written: bool = False) -> None:
+    """Write the plan, and show the progress. If the ensemble refuses, or a signal arrives, the error says how much was written.
 
-    `begin` gets the session before its first write.
+    `has_written` says that this session has written another plan before.
     """
-    writer = PlanWriter(plan, ensemble.max_transaction_bytes, ensemble.capacity)
     next_line_at = time.monotonic() + PROGRESS_LINE_SECONDS
     try:
-        with ensemble.open_session() as session:
-            begin(session)
-            try:
-                with progress.show_progress_bar("writing", writer.total, "writes") as advance_progress:
-                    for count in writer.write(session):
-                        advance_progress(count)
-                        if progress.output_terminal is None and time.monotonic() >= next_line_at:
-                            next_line_at = time.monotonic() + PROGRESS_LINE_SECONDS
-                            log(writer.describe_progress())
-            except UnknownFact:
-                raise
-            except ZkbootError as error:  # the ensemble has refused a change
-                if writer.done == len(writer.changed_acls):
-                    revert_acl_changes(session, writer.changed_acls)
-                    state = "nothing was done"
-                else:
-                    state = writer.describe_progress()
-                first_step = "" if isinstance(error, StaleState) else f"{error.next_step or 'remove that cause'}, then "
-                raise type(error)(f"{error.problem}: {state}", first_step + RETRY_ADVICE) from error
+        with progress.show_progress_bar("writing", writer.total, "writes") as advance_progress:
+            for count in writer.write(session):
+                advance_progress(count)
+                if progress.output_terminal is None and time.monotonic() >= next_line_at:
+                    next_line_at = time.monotonic() + PROGRESS_LINE_SECONDS
+                    log(writer.describe_progress())
     except EndedBySignal as ended:
         raise EndedBySignal(ended.signal_number, f"at least {writer.describe_progress()}; {RETRY_ADVICE}") from None
     except UnknownFact as error:
         raise UnknownFact(f"{error}; at least {writer.describe_progress()}", RETRY_ADVICE) from error
-
-
-def revert_acl_changes(session: Session, changed_acls: Iterable[AclChange]) -> None:
-    """Give these znodes their previous ACLs back, except where a client has changed the ACLs since."""
-    for acls in changed_acls:
-        with suppress(StaleState):
-            live_znodes.set_acls(session, acls.path, acls.current, acls.version + 1)
+    except ZkbootError as error:  # the ensemble has refused a change
+        state = writer.describe_progress() if writer.done or has_written else "nothing was done"
+        first_step = "" if isinstance(error, StaleState) else f"{error.next_step or 'remove that cause'}, then "
+        raise type(error)(f"{error.problem}: {state}", first_step + RETRY_ADVICE) from error
 
 
 class PlanWriter:
-    """The writer of one plan. `done` of `total` writes are committed, and `changed_acls` are the first of them."""
+    """The writer of one plan. `done` of `total` writes are committed.
 
-    def __init__(self, plan: SubtreePlan, max_transaction_bytes: int, capacity: ServerCapacity) -> None:
+    If a client has written a znode of the plan meanwhile, the writer raises Overtaken. With `skips_overtaken`, it adds the znode
+    to `skipped_paths` instead, writes nothing more to it, and goes on.
+    """
+
+    def __init__(
+        self, plan: SubtreePlan, max_transaction_bytes: int, capacity: ServerCapacity, skips_overtaken: bool = False
+    ) -> None:
         self._plan, unblocking = diff.block_creates_while_counting(plan)
         self._unblocking = {acls.path: acls for acls in unblocking}
         self._max_bytes = max_transaction_bytes
         self._budget = CommitLogBudget(capacity)
         self.total = self._plan.write_count
         self.done = 0
-        self.changed_acls: list[AclChange] = []
+        self._skips_overtaken = skips_overtaken
+        self.skipped_paths: set[str] = set()
 
     def describe_progress(self) -> str:
         text = f"{self.done:,} of {self.total:,} writes are done"
@@ -92,35 +79,66 @@ class PlanWriter:
 
     def _write_acls(self, session: Session) -> Iterator[int]:
         for acls in self._plan.acl_changes:
-            live_znodes.set_acls(session, acls.path, acls.past, acls.version)
-            self.changed_acls.append(acls)
-            yield 1
+            with self._skip_if_overtaken(acls.path):
+                live_znodes.set_acls(session, acls.path, acls.past, acls.version)
+                yield 1
 
     def _write_znodes(self, session: Session) -> Iterator[int]:
         for batch in diff.batch_into_transactions(self._plan.ordered_changes, self._max_bytes):
-            try:
-                yield self._commit(session, batch)
-            except live_znodes.OverQuota:
-                # A server does not count the room that the same transaction makes.
-                freeing = sum(change.frees_quota for change in batch)
-                if not 0 < freeing < len(batch):
-                    raise
-                yield self._commit(session, batch[:freeing])
-                yield self._commit(session, batch[freeing:])
+            yield from self._write_batch(session, batch, checks_creations=False)
+
+    def _write_batch(self, session: Session, batch: list[PlannedChange], checks_creations: bool) -> Iterator[int]:
+        """The server checks the creations itself, but names only the first that fails. So a second attempt reads them all."""
+        live_znodes.commit_empty_transactions(session, self._budget.reserve(batch))
+        for path in live_znodes.find_overtaken_paths(session, [change for change in batch if change.current or checks_creations]):
+            self._skip(path, live_znodes.Overtaken(f"{escape_unprintable(path)} was changed by a client meanwhile"))
+        batch = [change for change in batch if change.path not in self.skipped_paths]
+        if not batch:
+            return
+        try:
+            live_znodes.commit_transaction(session, batch)
+        except live_znodes.OverQuota:
+            # A server does not count the room that the same transaction makes.
+            middle = sum(change.frees_quota for change in batch)
+            if not 0 < middle < len(batch):
+                raise
+        except (live_znodes.Overtaken, live_znodes.EphemeralParent) as error:
+            if not self._skips_overtaken:
+                raise
+            if len(batch) == 1:
+                self._skip(batch[0].path, error)
+                return
+            middle = len(batch) // 2  # the clients have less time to overtake a shorter transaction
+        else:
+            yield sum(change.write_count for change in batch)
+            return
+        for part in (batch[:middle], batch[middle:]):
+            yield from self._write_batch(session, part, checks_creations=self._skips_overtaken)
 
     def _raise_counters(self, session: Session) -> Iterator[int]:
         """Raise the cheapest counter first, and open each parent as soon as its counter is right."""
         child_name = f"zkboot-{secrets.token_hex(4)}"
-        for counter in sorted(self._plan.counter_advances, key=lambda counter: counter.past - counter.current):
-            increments = diff.generate_counter_increments([counter], child_name)
-            for batch in diff.batch_into_transactions(increments, min(self._max_bytes, MAX_COUNTING_TRANSACTION_BYTES)):
-                yield 2 * self._commit(session, batch)
-            if acls := self._unblocking.get(counter.path):
-                live_znodes.set_acls(session, acls.path, acls.past, acls.version)
-                del self._unblocking[counter.path]
+        counters = (counter for counter in self._plan.counter_advances if counter.path not in self.skipped_paths)
+        for counter in sorted(counters, key=lambda counter: counter.past - counter.current):
+            with self._skip_if_overtaken(counter.path):
+                increments = diff.generate_counter_increments([counter], child_name)
+                for batch in diff.batch_into_transactions(increments, min(self._max_bytes, MAX_COUNTING_TRANSACTION_BYTES)):
+                    live_znodes.commit_empty_transactions(session, self._budget.reserve(batch))
+                    live_znodes.commit_transaction(session, batch)
+                    yield 2 * len(batch)
+                if acls := self._unblocking.get(counter.path):
+                    live_znodes.set_acls(session, acls.path, acls.past, acls.version)
+                    del self._unblocking[counter.path]
 
-    def _commit(self, session: Session, batch: list[PlannedChange]) -> int:
-        live_znodes.commit_empty_transactions(session, self._budget.reserve(batch))
-        live_znodes.require_unchanged(session, batch)
-        live_znodes.commit_transaction(session, batch)
-        return len(batch)
+    @contextmanager
+    def _skip_if_overtaken(self, path: str) -> Iterator[None]:
+        try:
+            yield
+        except (live_znodes.Overtaken, live_znodes.EphemeralParent) as error:
+            self._skip(path, error)
+
+    def _skip(self, path: str, error: ZkbootError) -> None:
+        if not self._skips_overtaken:
+            raise error
+        self.skipped_paths.add(path)
+        self._unblocking.pop(path, None)

@@ -5,9 +5,10 @@ import json
 import re
 import shlex
 from collections.abc import Callable, Iterator
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 from kazoo.client import KazooClient
@@ -15,6 +16,7 @@ from kazoo.exceptions import NoAuthError
 from kazoo.security import OPEN_ACL_UNSAFE, make_acl
 
 from tests.lab import ensemble
+from tests.lab.restores import write_subtree_plan
 from tests.lab.servers import IDENTITY, PASSWORD, Machine, open_machines, wait_for
 from tests.lab.settings import SMALL_JVM_FLAGS
 from tests.lab.stream import STREAMS_PREFIX, MemoryBucket, back_up_data_dir, make_repository, read_log_entries, upload_segments
@@ -24,18 +26,19 @@ from zkboot.cli import subtree_output
 from zkboot.cli.command_hints import HintRewriter
 from zkboot.cli.history_output import format_history
 from zkboot.cli.parser import parse_command_line
-from zkboot.cli.subtree_output import describe_result, format_comparison
+from zkboot.cli.subtree_command import parse_selection_options
+from zkboot.cli.subtree_output import format_comparison
+from zkboot.cli.undo_output import describe_end
 from zkboot.errors import EndedBySignal, UnknownFact, UsageError, ZkbootError
 from zkboot.history.reader import read_znode_history
 from zkboot.history.restore_point_parser import parse_restore_point
-from zkboot.history.session_selection import parse_selection
 from zkboot.operator.preconditions import CommandRefused
-from zkboot.subtree import live_znodes, planner, reversal, undo, writer
+from zkboot.subtree import deletion, live_znodes, planner, reversal, stream_wait, undo
 from zkboot.subtree.diff import THROWAWAY_CHILD, PlannedChange
 from zkboot.subtree.live_ensemble import LiveEnsemble
 from zkboot.subtree.planner import SubtreeComparison
 from zkboot.zookeeper.file_formats.transactions import CONTAINER_OWNER
-from zkboot.zookeeper.protocol import client_session
+from zkboot.zookeeper.protocol import client_session, four_letter_words
 
 OTHER_ACL = [*OPEN_ACL_UNSAFE, make_acl("ip", "10.0.0.1", read=True)]
 THIRD_ACL = [*OPEN_ACL_UNSAFE, make_acl("ip", "10.0.0.2", read=True)]
@@ -70,10 +73,11 @@ class Scene:
 
     def __init__(self, machine: Machine, top: str, app: KazooClient, person: KazooClient) -> None:
         self.top, self.app, self.person = top, app, person
+        self.address = machine.address
         self.bucket = StreamingBucket(machine)
         self.repository = make_repository(self.bucket)
         self.ensemble = LiveEnsemble(lambda: client_session.open_session(machine.address, 2181, 15, PASSWORD), SMALL)
-        self.printed_undo = ""
+        self.printed_undo = self.end = ""
         app.create(top, b"top")
 
     def create(self, *names: str) -> None:
@@ -96,21 +100,36 @@ class Scene:
         text = format_history(read_znode_history(self.repository, IDENTITY.cluster_id, self.top, True), below=True)
         return re.findall(rf"zkboot restore .*--session {(client or self.person).client_id[0]:#x} .*", text)
 
-    def compare(self, command: str = "") -> SubtreeComparison:
-        options = parse_command_line(shlex.split(command or self.list_commands()[-1])[1:])
-        selection = parse_selection(options.session, options.until)
+    def type_command(self, first_zxid: int, flags: str = "") -> str:
+        """Return the command for all that the person has done from that transaction on."""
+        return f"zkboot restore --path {self.top} --before {first_zxid:#x} --session {self.person.client_id[0]:#x} {flags}"
+
+    def begin(self, command: str = "") -> undo.Undo:
+        options = parse_command_line(shlex.split(command or self.list_commands()[0])[1:])
+        selection = parse_selection_options(options)
         request = undo.UndoRequest(options.path, parse_restore_point(options.before), selection, options.delete_newer)
-        return undo.compare_with_found_znodes(self.ensemble, self.repository, IDENTITY.cluster_id, request)
+        return undo.Undo(self.ensemble, self.repository, IDENTITY.cluster_id, request)
+
+    def compare(self, command: str = "") -> SubtreeComparison:
+        return self.begin(command).comparison
 
     def run(self, command: str = "", meanwhile: Callable[[], object] = lambda: None) -> SubtreeComparison:
-        comparison = self.compare(command)
+        """Run a command. `end` then has its last lines, and `printed_undo` the last command that takes it back."""
+        run = self.begin(command)
 
-        def begin(session: client_session.Session) -> None:
-            self.printed_undo = reversal.begin_restore(session, comparison.path, comparison.plan, True).split("`")[1]
+        def log(sentence: str) -> None:
+            self.printed_undo = sentence.split("`")[1]
+
+        with reversal.open_reversible_session(self.ensemble, self.repository, run.comparison, log) as session:
             meanwhile()
+            run.write(session, print)
+        self.end = "\n".join(describe_end(run.comparison, run.request))
+        return run.comparison
 
-        writer.apply_subtree_plan(self.ensemble, comparison.plan, print, begin)
-        return comparison
+    def run_next_command(self) -> None:
+        """Run the only command that the end of the last undo has printed."""
+        (command,) = re.findall("`(zkboot restore .*?)`", self.end)
+        self.run(command)
 
 
 @pytest.fixture(scope="module")
@@ -134,6 +153,7 @@ def scene(server: Machine) -> Iterator[Scene]:
 def test_only_the_mistake_goes_back_while_an_application_writes_beside_it(scene: Scene) -> None:
     top, app, person = scene.top, scene.app, scene.person
     scene.create("deleted", "deleted/child", "overwritten", "locked", "between", "checkpoint", "done")
+    first = app.last_zxid + 1
     person.delete(f"{top}/deleted", recursive=True)
     app.set(f"{top}/between", b"good")
     app.delete(f"{top}/done")
@@ -143,11 +163,16 @@ def test_only_the_mistake_goes_back_while_an_application_writes_beside_it(scene:
     person.create(f"{top}/added", b"wrong")
     app.set(f"{top}/locked", b"good")
 
-    comparison = scene.run(meanwhile=lambda: (app.set(f"{top}/checkpoint", b"good"), app.create(f"{top}/new", b"good")))
+    comparison = scene.run(
+        scene.type_command(first), lambda: (app.set(f"{top}/checkpoint", b"good"), app.create(f"{top}/new", b"good"))
+    )
     old = dict.fromkeys(["deleted", "deleted/child", "overwritten"], b"old")
     assert scene.read() == old | dict.fromkeys(["locked", "between", "checkpoint", "new"], b"good") | {"added": b"wrong"}
     assert app.get_acls(f"{top}/locked")[0] == OPEN_ACL_UNSAFE and app.exists(f"{top}/checkpoint").version == 1
-    assert f"{top} is back" in describe_result(comparison) and comparison.plan.kept_paths == (f"{top}/added",)
+    assert "NOT complete" in scene.end and comparison.plan.kept_paths == (f"{top}/added",)
+    scene.run_next_command()
+    assert f"the undo has worked: {top} is back" in scene.end and "added" not in scene.read()
+    assert scene.end.endswith("docs/after-lost-writes.md#after-an-undo")
     again = scene.compare()
     assert again.plan.is_empty and not again.conflicts
 
@@ -164,29 +189,40 @@ def test_a_command_does_the_same_after_its_session_has_written_on(scene: Scene) 
 
 def test_what_others_have_written_since_stays_and_is_named_with_the_way_to_overwrite_it(scene: Scene) -> None:
     top, app, person = scene.top, scene.app, scene.person
-    names = ["changed", "same-bytes", "deleted", "created", "came-and-went", "ephemeral", "acls", "parent"]
+    names = ["changed", "deleted", "created", "came-and-went", "ephemeral", "acls", "parent"]
     scene.create(*names, "parent/child")
-    for name in ("changed", "same-bytes", "deleted", "parent"):
+    for name in ("changed", "deleted", "parent"):
         person.set(f"{top}/{name}", b"wrong")
     for name in ("created", "came-and-went", "ephemeral"):
         person.delete(f"{top}/{name}")
     person.set_acls(f"{top}/acls", OTHER_ACL)
     app.set(f"{top}/changed", b"good")
     app.set(f"{top}/parent", b"good")
-    app.set(f"{top}/same-bytes", b"wrong")
     app.delete(f"{top}/deleted")
     app.create(f"{top}/created", b"good", acl=OTHER_ACL)
     app.delete(app.create(f"{top}/came-and-went"))
     app.create(f"{top}/ephemeral", ephemeral=True)
     app.set_acls(f"{top}/acls", THIRD_ACL)
 
-    comparison = scene.compare()
+    comparison = scene.run()
     advice = json.loads(subtree_output.format_comparison_json(comparison))["conflicts"]
     assert comparison.plan.is_empty and sorted(advice) == sorted(f"{top}/{name}" for name in names)
     assert all(f"do not touch {path} (" in format_comparison(comparison) for path in advice)
-    assert "is back" not in describe_result(comparison)
-    assert f"`zkboot restore --path {top}/changed --before 0x" in advice[f"{top}/changed"]
-    assert "zkboot restore" not in advice[f"{top}/parent"], "that would move its children back too"
+    assert "the undo has worked" in scene.end and "is back" not in scene.end
+    assert all(f"by session {app.client_id[0]:#x}" in line for line in advice.values())
+    assert "zkboot restore" not in advice[f"{top}/ephemeral"]
+    before = scene.read()
+    scene.run(advice[f"{top}/changed"].split("`")[1])
+    assert scene.read() == before | {"changed": b"old"}
+
+
+def test_a_later_write_of_the_same_bytes_is_no_conflict(scene: Scene) -> None:
+    scene.create("a", "b")
+    for client in (scene.person, scene.app):
+        client.set(f"{scene.top}/a", b"wrong")
+        client.set_acls(f"{scene.top}/b", OTHER_ACL)
+    scene.run(meanwhile=lambda: scene.app.set(f"{scene.top}/a", b"wrong"))
+    assert scene.read()["a"] == b"old" and scene.app.get_acls(f"{scene.top}/b")[0] == OPEN_ACL_UNSAFE and "is back" in scene.end
 
 
 def test_a_znode_that_the_session_writes_again_comes_back_with_the_work_in_between(scene: Scene) -> None:
@@ -232,32 +268,28 @@ def test_a_container_that_an_application_has_emptied_stays_deleted(scene: Scene)
     assert comparison.plan.is_empty and [conflict.later_change for conflict in comparison.conflicts] == ["deleted"]
 
 
-def test_no_advice_overwrites_work_that_it_does_not_name(scene: Scene) -> None:
-    top, app, person = scene.top, scene.app, scene.person
-    scene.create("acls", "data")
-    person.set_acls(f"{top}/acls", OTHER_ACL)
-    person.set(f"{top}/data", b"wrong")
-    person.create(f"{top}/created")
-    for name in ("acls", "data", "created"):
-        app.set_acls(f"{top}/{name}", THIRD_ACL)
-        app.set(f"{top}/{name}", b"good")
-    scene.create("created/child")
-    comparison = scene.compare(f"{scene.list_commands()[0]} --delete-newer")
+def test_the_advice_of_a_conflict_works_from_another_machine(scene: Scene) -> None:
+    scene.create("a")
+    scene.person.set(f"{scene.top}/a", b"wrong")
+    scene.app.set(f"{scene.top}/a", b"good")
+    comparison = scene.compare(f"{scene.list_commands()[0]} --only '{scene.top}/*'")
     printed = HintRewriter("orders").rewrite_output(subtree_output.format_comparison_json(comparison), "")
-    acls, created, data = json.loads(printed)["conflicts"].values()
-    assert all(re.search(r"`zkboot show \S+ --before \w+ --cluster orders`", advice) for advice in (acls, data))
-    assert "with all its children" in created
+    (advice,) = json.loads(printed)["conflicts"].values()
+    assert advice.endswith(f"--only '{scene.top}/*' --delete-newer --cluster orders`") and "here and below" in advice
 
 
-def test_znodes_that_the_same_session_has_created_again_get_the_flag_that_takes_that_back(scene: Scene) -> None:
-    scene.create("x", "x/a", "x/b")
-    before = scene.read()
+@pytest.mark.parametrize("uploader", ["person", "app"])
+def test_one_printed_command_takes_back_the_upload_after_a_deletion(scene: Scene, uploader: str) -> None:
+    scene.create("x", "x/a", "x/b", "beside")
+    before, first = scene.read(), scene.app.last_zxid + 1
     scene.person.delete(f"{scene.top}/x", recursive=True)
-    for name in ("x", "x/a"):
-        scene.person.create(f"{scene.top}/{name}", b"wrong")
-    (command,) = scene.list_commands()
-    (flag,) = set(re.findall(r"the same session did that.* (--until \w+)", format_comparison(scene.run(command))))
-    assert "is back" in describe_result(scene.run(f"{command} {flag}")) and scene.read() == before
+    command = scene.type_command(first, f"--until {scene.person.last_zxid:#x}")
+    for name in ("x", "x/first", "x/a", "x/last"):
+        getattr(scene, uploader).create(f"{scene.top}/{name}", b"wrong")
+    scene.app.set(f"{scene.top}/beside", b"good")
+    scene.run(command)
+    scene.run_next_command()
+    assert "is back" in scene.end and scene.read() == before | {"beside": b"good"}
 
 
 @pytest.mark.parametrize(("acl", "data"), [(OPEN_ACL_UNSAFE, b"old"), (OTHER_ACL, b"")], ids=["open", "with its own ACLs"])
@@ -291,7 +323,8 @@ def test_an_empty_parent_is_no_later_change_and_counts_on(scene: Scene) -> None:
     before = scene.read()
     scene.person.delete(f"{top}/queue", recursive=True)
     app.create(f"{top}/queue/status", b"good", makepath=True)
-    assert "is back" in describe_result(scene.run())
+    scene.run()
+    assert "is back" in scene.end
     assert scene.read() == before | {"queue/status": b"good"} and app.get_acls(f"{top}/queue")[0] == OTHER_ACL
     assert app.create(f"{top}/queue/job-", sequence=True) >= f"{top}/queue/job-0000000005"
 
@@ -323,21 +356,33 @@ def test_a_parent_that_is_a_container_now_gets_advice_that_works(scene: Scene) -
         planner.require_lasting(comparison)
 
 
-@pytest.mark.parametrize("order", [(0, 1), (1, 0)])
-def test_two_attempts_are_undone_in_any_order(scene: Scene, order: tuple[int, int]) -> None:
+def test_two_attempts_are_undone_from_the_newest_to_the_oldest(scene: Scene) -> None:
     scene.create("x", "x/a", "x/a/deep", "x/b")
     before = scene.read()
     scene.person.delete(f"{scene.top}/x/a/deep")
     scene.app.delete(f"{scene.top}/x", recursive=True)
-    commands = scene.list_commands() + scene.list_commands(scene.app)
-    assert all("is back" in describe_result(scene.run(commands[index])) for index in order) and scene.read() == before
+    for command in scene.list_commands(scene.app)[-1:] + scene.list_commands():
+        scene.run(command)
+        assert "is back" in scene.end
+    assert scene.read() == before
+
+
+def test_a_branch_whose_parent_another_client_has_deleted_stays_deleted_until_that_is_asked_for(scene: Scene) -> None:
+    scene.create("done", "done/a", "done/a/options", "done/input", "open", "open/options")
+    before = scene.read()
+    for name in ("done/a/options", "open/options"):
+        scene.person.delete(f"{scene.top}/{name}")
+    scene.app.delete(f"{scene.top}/done", recursive=True)
+    assert [conflict.path for conflict in scene.run().conflicts] == [f"{scene.top}/done"]
+    assert sorted(scene.read()) == ["open", "open/options"] and "is back" not in scene.end
+    scene.run_next_command()
+    assert scene.read() == before and "is back" in scene.end
 
 
 def test_two_wrong_writes_are_undone_one_after_the_other(scene: Scene) -> None:
     scene.create("a")
-    for data in (b"wrong", b"worse"):
-        scene.person.set(f"{scene.top}/a", data)
-    older, newer = scene.list_commands()
+    zxids = [scene.person.set(f"{scene.top}/a", data).mzxid for data in (b"wrong", b"worse")]
+    older, newer = (scene.type_command(zxid, f"--until {zxid:#x}") for zxid in zxids)
     assert scene.compare(older).conflicts
     scene.run(newer)
     assert scene.read() == {"a": b"wrong"}
@@ -347,13 +392,13 @@ def test_two_wrong_writes_are_undone_one_after_the_other(scene: Scene) -> None:
 
 def test_created_znodes_go_only_on_request_and_never_with_the_work_of_others(scene: Scene) -> None:
     top, app, person = scene.top, scene.app, scene.person
-    person.set(top, b"wrong")
+    first = person.set(top, b"wrong").mzxid
     for name in ("own", "own/child", "shared", "shared/deep", "written"):
         person.create(f"{top}/{name}", b"wrong")
     scene.create("shared/deep/child", "new")
     app.set(f"{top}/written", b"good")
-    assert not scene.compare().plan.deletions
-    comparison = scene.run(f"{scene.list_commands()[0]} --delete-newer")
+    assert not scene.compare(scene.type_command(first)).plan.deletions
+    comparison = scene.run(scene.type_command(first, "--delete-newer"))
     assert sorted(scene.read()) == ["new", "shared", "shared/deep", "shared/deep/child", "written"]
     assert [conflict.path for conflict in comparison.conflicts] == [f"{top}/written"]
     assert "2 came later and stay (they have children that stay)" in format_comparison(comparison)
@@ -378,15 +423,16 @@ def test_the_printed_undo_takes_back_only_the_writes_of_the_restore(scene: Scene
 def test_the_undo_of_a_restore_deletes_the_parents_that_it_has_created(scene: Scene) -> None:
     scene.create("x", "x/a")
     scene.person.delete(f"{scene.top}/x/a")
-    scene.app.delete(f"{scene.top}/x")
-    scene.run()
+    first = scene.person.last_zxid
+    scene.person.delete(f"{scene.top}/x")
+    scene.run(scene.type_command(first).replace(scene.top, f"{scene.top}/x/a"))
     assert scene.read() == {"x": b"old", "x/a": b"old"}
     scene.run(scene.printed_undo)
     assert scene.read() == {}
 
 
-@pytest.mark.parametrize("parent_deleter", ["person", "app"])
-def test_an_interrupted_run_is_continued_and_gives_out_no_number_twice(scene: Scene, parent_deleter: str) -> None:
+@pytest.mark.parametrize("path", ["ids", "ids/a"])
+def test_an_interrupted_run_is_continued_and_gives_out_no_number_twice(scene: Scene, path: str) -> None:
     def end() -> None:
         raise EndedBySignal(2)
 
@@ -394,17 +440,16 @@ def test_an_interrupted_run_is_continued_and_gives_out_no_number_twice(scene: Sc
     for _ in range(20):
         scene.app.delete(scene.app.create(f"{ids}/n-", sequence=True))
     scene.create(*(f"ids/{name}" for name in "abcdefgh"))
-    before = scene.read()
-    for name in "abcdefgh":
-        scene.person.delete(f"{ids}/{name}")
-    getattr(scene, parent_deleter).delete(ids)
+    before = {name: data for name, data in scene.read().items() if name == "ids" or name.startswith(path)}
+    command = scene.type_command(scene.app.last_zxid + 1).replace(scene.top, f"{scene.top}/{path}")
+    scene.person.delete(ids, recursive=True)
     for runs in itertools.count(1):
-        comparison = scene.compare()
+        comparison = scene.compare(command)
         assert runs < 40 and not comparison.conflicts
         if comparison.plan.is_empty:
             break
         with suppress(EndedBySignal), progress.call_on_progress(end):
-            writer.apply_subtree_plan(scene.ensemble, comparison.plan, print)
+            write_subtree_plan(scene.ensemble, comparison.plan)
         with suppress(NoAuthError):
             scene.app.delete(drawn := scene.app.create(f"{ids}/n-", sequence=True))
             assert drawn >= f"{ids}/n-0000000028"
@@ -419,12 +464,201 @@ def test_the_ephemeral_znodes_of_others_are_named(scene: Scene) -> None:
     scene.person.delete(f"{scene.top}/x", recursive=True)
     comparison = scene.run(f"zkboot restore --path {scene.top} --before {first:#x} --session {scene.person.client_id[0]:#x}")
     assert [one.path for one in comparison.missing_ephemerals] == [f"{scene.top}/x/registered"]
-    assert scene.read() == {"x": b"old"} and "is back" not in describe_result(comparison)
+    assert scene.read() == {"x": b"old"} and "is back" not in scene.end and "the undo has worked" in scene.end
+
+
+def test_a_living_ephemeral_znode_gets_its_data_and_acls_back(scene: Scene) -> None:
+    living, ended = (scene.app.create(f"{scene.top}/{name}", b"old", ephemeral=True) for name in ("living", "ended"))
+    first = scene.app.last_zxid + 1
+    for path in (living, ended):
+        scene.person.set(path, b"wrong")
+        scene.person.set_acls(path, OTHER_ACL)
+    scene.app.delete(ended)
+    scene.app.create(ended, b"new", ephemeral=True)
+    scene.run(scene.type_command(first))
+    assert scene.read() == {"living": b"old", "ended": b"new"} and "is back" in scene.end
+    acls, stat = scene.app.get_acls(living)
+    assert acls == OPEN_ACL_UNSAFE and stat.ephemeralOwner == scene.app.client_id[0]
+
+
+def test_a_created_znode_has_its_former_version_and_no_digest_is_wrong(scene: Scene, server: Machine) -> None:
+    scene.create("x", "x/state", "x/new")
+    scene.create_container("x/box")
+    scene.create("x/box/a")
+    versions = {"x": 1, "x/state": 300, "x/new": 0, "x/box": 2}
+    for name, version in versions.items():
+        for answer in [scene.app.set_async(f"{scene.top}/{name}", b"%d" % number) for number in range(version)]:
+            answer.get()
+    before, mismatches = scene.read(), count_digest_mismatches(server)
+    first = scene.person.set(f"{scene.top}/x/state", b"wrong").mzxid
+    scene.person.delete(f"{scene.top}/x", recursive=True)
+    for _ in range(2):
+        scene.run(scene.type_command(first))
+        assert scene.read() == before and "is back" in scene.end
+        assert {name: scene.app.exists(f"{scene.top}/{name}").version for name in versions} == versions
+        scene.run(scene.printed_undo)
+        assert scene.read() == {}
+    assert count_digest_mismatches(server) == mismatches
+
+
+def count_digest_mismatches(server: Machine) -> str:
+    endpoint = (server.address, 2181)
+    return four_letter_words.parse_mntr(four_letter_words.send_mntr([endpoint], 15)[endpoint])["zk_digest_mismatches_count"]
+
+
+def test_no_write_of_a_client_stops_the_undo(scene: Scene) -> None:
+    top, app, person = scene.top, scene.app, scene.person
+    kept = ["changed", "created", "deleted", "locked", "parent", "pruned", "shared", "taken"]
+    scene.create(*kept, "parent/a", "pruned/a", "taken/a", "unlocked", "quiet", "quiet/a")
+    app.delete(app.create(f"{top}/parent/n-", sequence=True))
+    app.set_acls(f"{top}/parent", OTHER_ACL)
+    first = app.last_zxid + 1
+    for name in ("created", "parent", "pruned/a", "taken", "quiet"):
+        person.delete(f"{top}/{name}", recursive=True)
+    for name in ("changed", "deleted"):
+        person.set(f"{top}/{name}", b"wrong")
+    for name in ("locked", "unlocked"):
+        person.set_acls(f"{top}/{name}", OTHER_ACL)
+    person.create(f"{top}/shared/added", b"wrong")
+
+    def write_meanwhile() -> None:
+        app.set(f"{top}/changed", b"good")
+        for name in ("created", "parent/lock", "shared/added/child"):
+            app.create(f"{top}/{name}", b"good", makepath=True)
+        app.create(f"{top}/taken", b"good", ephemeral=True)
+        for name in ("deleted", "locked", "pruned"):
+            app.delete(f"{top}/{name}")
+
+    comparison = scene.run(scene.type_command(first, "--delete-newer"), write_meanwhile)
+    good = dict.fromkeys(["changed", "created", "parent/lock", "shared/added/child", "taken"], b"good")
+    old = dict.fromkeys(["parent", "parent/a", "shared", "unlocked", "quiet", "quiet/a"], b"old")
+    assert scene.read() == good | old | {"shared/added": b"wrong"} and "the undo has worked" in scene.end
+    assert [app.get_acls(f"{top}/{name}")[0] for name in ("parent", "unlocked")] == [OTHER_ACL, OPEN_ACL_UNSAFE]
+    conflicts = {conflict.path.removeprefix(f"{top}/"): conflict.later_sessions for conflict in comparison.conflicts}
+    assert conflicts == dict.fromkeys(["changed", "created", "deleted", "locked", "pruned", "taken"], (app.client_id[0],))
+
+
+def test_a_znode_that_is_overtaken_in_each_pass_is_named_with_the_command_that_finishes(scene: Scene) -> None:
+    scene.create("a", "b")
+    for name in "ab":
+        scene.person.set(f"{scene.top}/{name}", b"wrong")
+    compare = undo.compare_with_found_znodes
+
+    def compare_and_overtake(*arguments: Any) -> SubtreeComparison:
+        comparison = compare(*arguments)
+        scene.app.set(f"{scene.top}/a", b"wrong")
+        return comparison
+
+    with patch.object(undo, "compare_with_found_znodes", compare_and_overtake):
+        assert scene.run().skipped_paths == (f"{scene.top}/a",)
+    assert scene.read() == {"a": b"wrong", "b": b"old"} and "NOT complete" in scene.end
+    scene.run_next_command()
+    assert scene.read() == {"a": b"old", "b": b"old"} and "is back" in scene.end
+
+
+def test_without_until_the_selection_ends_where_the_list_was_made(scene: Scene) -> None:
+    scene.create("a", "b", "c")
+    first = scene.person.set(f"{scene.top}/a", b"wrong").mzxid
+    scene.person.set(f"{scene.top}/b", b"wrong")
+    scene.run(scene.type_command(first), lambda: [scene.person.set(f"{scene.top}/{name}", b"good") for name in "bc"])
+    assert scene.read() == {"a": b"old", "b": b"good", "c": b"good"}
+
+
+def test_a_write_after_the_undo_is_no_conflict_of_a_second_run(scene: Scene) -> None:
+    scene.create("a", "b")
+    scene.person.set(f"{scene.top}/a", b"wrong")
+    scene.person.delete(f"{scene.top}/b")
+    scene.run()
+    scene.app.set(f"{scene.top}/a", b"good")
+    scene.app.delete(f"{scene.top}/b")
+    assert scene.run().plan.is_empty and "is back" in scene.end
+
+
+def test_the_undos_of_an_interrupted_undo_leave_no_parent_locked(scene: Scene) -> None:
+    def end() -> None:
+        raise EndedBySignal(2)
+
+    queue = scene.app.create(f"{scene.top}/queue")
+    for _ in range(5):
+        scene.app.delete(scene.app.create(f"{queue}/n-", sequence=True))
+    scene.person.delete(queue)
+    (command,) = scene.list_commands()
+    with pytest.raises(EndedBySignal), ExitStack() as stack:
+        scene.run(command, lambda: stack.enter_context(progress.call_on_progress(end)))
+    printed_undos = [scene.printed_undo]
+    scene.run(command)
+    job = scene.app.create(f"{queue}/n-", sequence=True)
+    for printed_undo in (scene.printed_undo, *printed_undos):
+        scene.run(printed_undo)
+        assert scene.app.get_acls(queue)[0] == OPEN_ACL_UNSAFE
+    scene.app.delete(job)
+    scene.run(printed_undos[0])
+    assert scene.read() == {}
+
+
+def test_requests_never_come_back_and_counters_never_go_back(scene: Scene) -> None:
+    top, person = scene.top, scene.person
+    requests = ["admin/delete_topics/orders", "admin/reassign_partitions", "overseer/collection-queue-work/qn-0000000000"]
+    for name in (*requests, "topic", "latest_producer_id_block", "controller_epoch"):
+        scene.app.create(f"{top}/{name}", b"old", makepath=True)
+    command = scene.type_command(scene.app.last_zxid + 1)
+    for name in ("latest_producer_id_block", "controller_epoch"):
+        person.set(f"{top}/{name}", b"next")
+    for name in (*requests, "topic", "controller_epoch"):
+        person.delete(f"{top}/{name}")
+    listed = format_comparison(scene.run(command))
+    with_data = {name: data for name, data in scene.read().items() if data}
+    assert with_data == {"topic": b"old", "latest_producer_id_block": b"next", "controller_epoch": b"next"}
+    assert all(f"leave alone {top}/{name} (a " in listed for name in (*requests, "latest_producer_id_block"))
+    for name in (requests[0], "latest_producer_id_block"):
+        scene.run(command.replace(top, f"{top}/{name}"))
+        assert scene.read()[name] == b"old"
+
+
+def test_a_pattern_keeps_the_good_work_of_the_same_session(scene: Scene) -> None:
+    top, person = scene.top, scene.person
+    scene.create("a", "a/plan", "a/usage", "b", "b/plan", "b/usage", "c")
+    first = person.set(f"{top}/a/usage", b"good").mzxid
+    person.set(f"{top}/a/plan", b"wrong")
+    person.delete(f"{top}/b/plan")
+    person.create(f"{top}/c/plan", b"wrong")
+    person.create(f"{top}/c/usage", b"good")
+    with pytest.raises(CommandRefused, match=rf"no znode in the subtree that matches '{top}/\*/plans': nothing was done"):
+        scene.compare(scene.type_command(first, f"--only '{top}/*/plans'"))
+    scene.run(scene.type_command(first, f"--only '{top}/*/plan'"))
+    assert f"--only '{top}/*/plan'" in scene.printed_undo
+    scene.run_next_command()
+    old = dict.fromkeys(["a", "a/plan", "b", "b/plan", "b/usage", "c"], b"old")
+    assert scene.read() == old | {"a/usage": b"good", "c/usage": b"good"} and "is back" in scene.end
+
+
+def test_a_znode_that_zkboot_delete_has_removed_again_stays_deleted(scene: Scene) -> None:
+    scene.create("a")
+    scene.person.delete(f"{scene.top}/a")
+    scene.app.create(f"{scene.top}/a", b"good")
+    with scene.ensemble.open_session() as session:
+        target = deletion.read_subtree(session, f"{scene.top}/a")
+        list(reversal.begin_deletion(session, target))
+        deletion.delete_subtree(session, target.path, print)
+        reversal.end_deletion(session, target)
+    assert scene.run().conflicts and scene.read() == {}
+
+
+def test_a_refused_mark_does_not_stop_the_undo(scene: Scene) -> None:
+    scene.create("a")
+    scene.person.set(f"{scene.top}/a", b"wrong")
+    scene.app.set_acls("/zkboot", [make_acl("world", "anyone", read=True, admin=True)])
+    scene.ensemble = scene.ensemble._replace(open_session=lambda: client_session.open_session(scene.address, 2181, 15, "new"))
+    try:
+        scene.run()
+    finally:
+        scene.app.set_acls("/zkboot", OPEN_ACL_UNSAFE)
+    assert scene.read() == {"a": b"old"}
 
 
 @pytest.fixture
 def no_wait(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(undo, "UPLOAD_WAIT_SECONDS", 0)
+    monkeypatch.setattr(stream_wait, "UPLOAD_WAIT_SECONDS", 0)
 
 
 @pytest.mark.usefixtures("no_wait")
@@ -448,21 +682,47 @@ def test_a_gap_before_or_within_the_mistake_is_refused(scene: Scene, lost_write:
 @pytest.mark.usefixtures("no_wait")
 def test_a_stream_that_has_stopped_still_undoes_what_it_has(scene: Scene) -> None:
     top, app = scene.top, scene.app
-    scene.create("a", "b", "c", "d", "e")
+    scene.create("a", "b", "c", "d", "e", "f", "g")
     for name in "abc":
         scene.person.set(f"{top}/{name}", b"wrong")
-    for name in "de":
+    for name in "defg":
         scene.person.delete(f"{top}/{name}")
     (command,) = scene.list_commands()
     scene.bucket.is_streaming = False
     app.set(f"{top}/b", b"good")
     app.delete(f"{top}/c")
     app.create(f"{top}/d", b"good")
-    app.create(f"{top}/e")
+    for name in "efg":
+        app.create(f"{top}/{name}")
+    app.set(f"{top}/f", b"")
+    app.set_acls(f"{top}/g", OTHER_ACL)
     with pytest.raises(UnknownFact, match="nothing was done; run the command again"):
         scene.compare(command.partition(" --until")[0])
     assert "WARNING: The stream cannot be followed beyond" in format_comparison(scene.run(command))
-    assert scene.read() == {"a": b"old", "b": b"good", "d": b"good", "e": b"old"}
+    assert scene.read() == {"a": b"old", "b": b"good", "d": b"good", "e": b"old", "f": b"", "g": b""}
+
+
+@pytest.mark.usefixtures("no_wait")
+def test_the_printed_undo_works_after_the_stream_has_stopped(scene: Scene) -> None:
+    scene.create("a")
+    scene.person.set(f"{scene.top}/a", b"wrong")
+    scene.run()
+    scene.bucket.upload_log()
+    scene.bucket.is_streaming = False
+    scene.run(scene.printed_undo)
+    assert scene.read() == {"a": b"wrong"}
+
+
+@pytest.mark.usefixtures("no_wait")
+def test_the_printed_undo_needs_no_stream_that_a_backup_has_overtaken(scene: Scene, server: Machine) -> None:
+    scene.create("a")
+    scene.person.set(f"{scene.top}/a", b"wrong")
+    comparison, printed = scene.compare(), []
+    scene.bucket = MemoryBucket()
+    back_up_data_dir(scene.bucket, server.data)
+    with reversal.open_reversible_session(scene.ensemble, make_repository(scene.bucket), comparison, printed.append):
+        (sentence,) = printed
+    assert "The stream is off or interrupted" in sentence and "--session" not in sentence
 
 
 @pytest.mark.parametrize("is_mistake_uploaded", [False, True])
@@ -476,7 +736,7 @@ def test_the_command_waits_for_the_stream(scene: Scene, is_mistake_uploaded: boo
         scene.bucket.upload_log()
     scene.app.delete(scene.app.create(f"{scene.top}/b", b"good"))
     scene.bucket.is_streaming = False
-    monkeypatch.setattr(undo, "time", SimpleNamespace(monotonic=lambda: 0, sleep=lambda _: scene.bucket.upload_log()))
+    monkeypatch.setattr(stream_wait, "time", SimpleNamespace(monotonic=lambda: 0, sleep=lambda _: scene.bucket.upload_log()))
     comparison = scene.run(f"zkboot restore --path {scene.top} --before {first:#x} --session {scene.person.client_id[0]:#x}")
     assert scene.read() == {"a": b"old"} and not comparison.stream_warning
 

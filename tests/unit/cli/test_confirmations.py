@@ -12,8 +12,8 @@ from zkboot.cli import parser, request_sender
 from zkboot.errors import EXIT_DONE, EXIT_FAILED
 from zkboot.remote import run_command
 from zkboot.remote.request import QUESTION_PREFIX, CommandResult, Request
-from zkboot.settings.keys import Aws, Backup, Node, Settings
-from zkboot.subtree.writer import apply_subtree_plan
+from zkboot.settings.keys import Aws, Node, Settings
+from zkboot.subtree.reversal import open_reversible_session
 
 # Each command line with the function that makes its first change.
 EFFECTS = {
@@ -23,7 +23,7 @@ EFFECTS = {
     "adopt --through 127.0.0.1": "cli.migration_commands.run_loop_under_node_lock",
     "cleanup --cluster orders": "remote.leftovers.delete_leftovers",
     "delete /a": "subtree.deletion.delete_subtree",
-    "restore --path /a --before 0x5": "subtree.writer.apply_subtree_plan",
+    "restore --path /a --before 0x5": "subtree.reversal.open_reversible_session",
     "client revoke billing --cluster orders": "operator.client_certificates.revoke_certificate",
     "client replace billing --cluster orders": "operator.key_replacement.replace_client_key",
     "authority replace --cluster orders": "operator.key_replacement.replace_all_keys",
@@ -54,7 +54,7 @@ READINGS = {
         **{"open_session.return_value.__enter__.return_value.client": MagicMock(last_zxid=5, client_id=(7, b""))}
     ),
     "subtree.planner.make_past_subtree_reader": None,
-    "subtree.planner.compare_with_past": MagicMock(**{"plan.is_empty": False, "past.last_zxid": 4}),
+    "subtree.planner.compare_with_past": MagicMock(**{"plan.is_empty": False, "past.last_zxid": 4}, path="/a", selection=None),
     "subtree.reversal.find_bucket_problem": "",
     "subtree.deletion.read_subtree": SimpleNamespace(path="/a", czxid=1, znode_count=1),
     "tls.client_trust.read_trust_list": SimpleNamespace(fingerprints={}),
@@ -135,9 +135,11 @@ def test_a_rehearsal_does_not_write_a_path_into_the_live_ensemble() -> None:
 def test_a_restore_warns_before_its_question_and_names_its_undo_before_its_first_write(
     stream: str, undo: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    load_settings = resolve_name("zkboot.cli.restore_command.load_command_settings")
-    load_settings.return_value = load_settings.return_value._replace(backup=Backup(stream=stream))
-    monkeypatch.setattr("zkboot.subtree.writer.apply_subtree_plan", apply_subtree_plan)
+    resolve_name("zkboot.cli.subtree_command.open_backup_buckets").return_value = MagicMock(
+        **{"primary.stream_enabled": stream == "on"}
+    )
+    monkeypatch.setattr("zkboot.stream.search.find_restore_chain", MagicMock())
+    monkeypatch.setattr("zkboot.subtree.reversal.open_reversible_session", open_reversible_session)
     monkeypatch.setattr("zkboot.subtree.writer.PlanWriter", MagicMock(**{"return_value.write": reach_effect}))
     monkeypatch.setattr("zkboot.subtree.reversal._write_mark", MagicMock())
     resolve_name("zkboot.subtree.reversal.find_bucket_problem").return_value = "this change cannot be undone"
@@ -155,7 +157,8 @@ def test_a_restored_znode_that_will_expire_is_no_success(
     expiring = SimpleNamespace(path="/a", may_expire=True, describe=lambda: "/a")
     comparison = MagicMock(kind_changes=[expiring], **{"plan.is_empty": is_empty, "past.last_zxid": 4})
     resolve_name("zkboot.subtree.planner.compare_with_past").return_value = comparison
-    monkeypatch.setattr("zkboot.subtree.writer.apply_subtree_plan", MagicMock())
+    monkeypatch.setattr("zkboot.subtree.reversal.open_reversible_session", MagicMock())
+    monkeypatch.setattr("zkboot.subtree.writer.PlanWriter", MagicMock())
     assert parser.run_command_line(["restore", "--path", "/a", "--before", "0x5", "--confirm", "orders"]) == EXIT_FAILED
     assert "the server will delete /a" in capsys.readouterr().err
 

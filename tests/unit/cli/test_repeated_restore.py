@@ -4,6 +4,7 @@ import json
 import re
 import time
 from argparse import Namespace
+from contextlib import nullcontext
 from types import SimpleNamespace
 from unittest.mock import MagicMock
 
@@ -34,8 +35,9 @@ def member(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(planner, "compare_with_past", MagicMock(return_value=comparison))
     monkeypatch.setattr(planner, "make_past_subtree_reader", MagicMock())
     monkeypatch.setattr(live_ensemble, "LiveEnsemble", MagicMock())
-    for name in ("find_bucket_problem", "begin_restore"):
-        monkeypatch.setattr(reversal, name, MagicMock(return_value=""))
+    monkeypatch.setattr(reversal, "find_bucket_problem", MagicMock(return_value=""))
+    monkeypatch.setattr(reversal, "open_reversible_session", lambda *_: nullcontext())
+    monkeypatch.setattr(writer, "PlanWriter", MagicMock())
 
 
 def find_advised_flags(errors: str) -> list[str]:
@@ -44,7 +46,7 @@ def find_advised_flags(errors: str) -> list[str]:
 
 @pytest.mark.parametrize("failure", [EndedBySignal(2), StaleState("changed", "run it again"), UnknownFact("no answer")], ids=repr)
 def test_a_restore_that_has_stopped_names_its_transaction(failure: BaseException, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(writer, "apply_subtree_plan", MagicMock(side_effect=failure))
+    monkeypatch.setattr(writer, "write_plan", MagicMock(side_effect=failure))
     errors = run_zkboot_cli(*PATH_RESTORE, "--confirm", "orders", "--json", cluster="").err
     assert find_advised_flags(json.loads(errors)["next_step"]) == ["--before 0x500000a31"]
 

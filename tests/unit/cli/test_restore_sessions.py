@@ -24,7 +24,10 @@ OLD_ANSWER = "argument NAME: not allowed with argument --before; see zkboot rest
     [
         (["restore", "--before", "0x5", "--session", "0x7", "--replace-live"], "--session needs --path"),
         (["restore", "--to", "folder", "--session", "0x7"], "--session needs --path"),
-        ([*PATH_RESTORE, "--until", "0x9"], "--until needs both"),
+        ([*PATH_RESTORE, "--until", "0x9"], "--until and --only need both"),
+        ([*PATH_RESTORE, "--only", "/a/*"], "--until and --only need both"),
+        *(([*PATH_RESTORE, "--session", "0x7", f"--only={text}"], "is no path") for text in ("", "*/plan", "/a//*")),
+        ([*PATH_RESTORE, "--session", "0x1000012c2f30017-0x3000012c5b6000b"], "as in 0x1000012c2f30017,0x3000012c5b6000b"),
         *(
             ([*PATH_RESTORE, f"--session={text}"], "is no id of a session")
             for text in ("", "7", "0x0", "0x9-0x7", "0x7,", "0x7-")
@@ -48,6 +51,14 @@ def test_repeated_and_overlapping_values_select_all_their_sessions() -> None:
     selection = parse_selection(["0x3-0x9,0x4", "0xFF00000000000001"], "0x20")
     selected = [session for session in (*range(12), -(1 << 56) + 1) if selection.find_range(session, "changed", 0x20)]
     assert selected == [*range(3, 10), -(1 << 56) + 1] and not selection.find_range(3, "changed", 0x21)
+
+
+@pytest.mark.parametrize(
+    ("path", "matches"),
+    [("/t/a/plan", True), ("/t/a/plan/part", True), ("/t/a", False), ("/t/a/b/plan", False), ("/t/a/plans", False), ("/", False)],
+)
+def test_a_pattern_matches_whole_names_and_what_is_below_them(path: str, matches: bool) -> None:
+    assert parse_selection(["0x7"], None, ["/t/*/plan"]).matches(path) is matches
 
 
 def test_ranges_leave_out_other_sessions_and_other_servers() -> None:

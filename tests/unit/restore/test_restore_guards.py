@@ -49,7 +49,7 @@ def test_the_confirmation_of_a_proved_move_does_not_cover_an_unproved_one(site: 
     monkeypatch.setattr(restore_command, "start_generation_and_back_up", lambda *_: 0)
     confirmed: list[str] = []
     options = parser.parse_command_line(["restore", "--planned-move", "--of", "c"])
-    options.operator = SimpleNamespace(confirm=lambda effect, essentials, zxid: confirmed.append(essentials))
+    options.operator = SimpleNamespace(confirm=lambda effect, essentials, *_: confirmed.append(essentials))
     for _ in range(3):
         restore_command.restore(options)
     assert confirmed[0] == confirmed[1] != confirmed[2]
@@ -78,7 +78,7 @@ def test_the_confirmation_of_a_deletion_does_not_cover_a_new_znode(site: Site, m
     monkeypatch.setattr(deletion, "read_subtree", lambda _, path: deletion.DeletionTarget(path, next(czxids), 1))
     asked: list[str] = []
 
-    def decline(effect: str, essentials: str, zxid: None) -> None:
+    def decline(effect: str, essentials: str, *_: None) -> None:
         asked.append(essentials)
         raise CommandRefused("declined")
 

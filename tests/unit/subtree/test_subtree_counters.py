@@ -17,10 +17,7 @@ from zkboot.stream import search, segments
 from zkboot.stream.lineage_markers import LineageMarker, build_marker_key
 from zkboot.stream.point_in_time import RestorePoint
 from zkboot.subtree import counters
-from zkboot.subtree.diff import THROWAWAY_CHILD
 from zkboot.zookeeper.data.session_reset import EPOCHS_PER_GENERATION
-from zkboot.zookeeper.file_formats import log_blocks
-from zkboot.zookeeper.file_formats.transactions import DELETE_CONTAINER, SET_ACL
 from zkboot.zxids import make_zxid
 
 RESTORE_POINT, DELETION = jute.set_data("/made", b""), jute.delete("/ids")
@@ -108,18 +105,3 @@ def test_one_branch_is_read_without_its_siblings_but_with_the_counter_of_its_par
 
 def test_the_epochs_before_an_import_count_as_no_skip(tmp_path: Path) -> None:
     assert find_counter(tmp_path, [[SKIP, RESTORE_POINT, DELETION]], epoch=3 * EPOCHS_PER_GENERATION) == 7
-
-
-def test_the_later_writers_of_each_znode_are_known() -> None:
-    set_acl = Transaction(SET_ACL, jute.pack_string("/ids/locked") + jute.ACLS + jute.INT.pack(1), 8)
-    logged = [
-        *(jute.set_data("/ids", b"")._replace(session=session) for session in (7, 7, 8, 9)),
-        set_acl,
-        jute.delete("/ids/expired")._replace(kind=DELETE_CONTAINER, session=0),
-        jute.create("/ids/new"),
-        draw(1),
-    ]
-    blocks, _ = log_blocks.parse_blocks(b"".join(jute.pack_log_entries(1, logged)), 0)
-    tree = dict.fromkeys(["/ids", "/ids/locked", "/ids/expired"], THROWAWAY_CHILD)
-    writers = counters.find_later_use(blocks, tree, "/ids").writers
-    assert writers == {"/ids": (7, 8), "/ids/locked": (8,), "/ids/expired": (), "/ids/new": (7,)}

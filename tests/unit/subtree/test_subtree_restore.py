@@ -63,9 +63,6 @@ class Client:
     def sync_async(self, path: str) -> Answer:
         return Answer()
 
-    def exists_async(self, path: str) -> Answer:
-        return Answer(ZnodeStat(*[0] * 11) if path in self.paths else None)
-
     def get_async(self, path: str) -> Answer:
         return self.answer(path, (b"", ZnodeStat(*[0] * 11)))
 
@@ -79,7 +76,12 @@ class Client:
         self.acls[path] = acls
         return Answer()
 
-    def _call(self, request: live_znodes.MultiRequest, answer: Answer) -> None:
+    def _call(self, request: Any, answer: Answer) -> None:
+        if isinstance(request, live_znodes.MultiReadRequest):
+            answer.value = [
+                (b"", ZnodeStat(*[0] * 11)) if path in self.paths else exceptions.NoNodeError.code for path in request.paths
+            ]
+            return
         codes = next(self.refusals, [])
         results = b"".join(
             live_znodes.MULTI_HEADER.pack(live_znodes.ERROR_RESULT_TYPE, False, code) + INT.pack(code) for code in codes
@@ -268,21 +270,18 @@ def test_a_warning_about_the_restore_point_is_in_the_plan_and_in_the_last_line()
         assert "the clients were elsewhere" in describe(comparison)
 
 
-@pytest.mark.parametrize(
-    ("writers", "warning"),
-    [
-        ({"/a": (7,), "/a/b": (7,), "/a/unchanged": (8,)}, ""),
-        ({"/a": (), "/a/b": (7,)}, ""),
-        ({"/a": (7,), "/a/b": (8,)}, "This takes back"),
-        ({"/a": (7, 8), "/a/b": (7,)}, "This takes back"),
-        ({"/a/b": (7,)}, "This may take back"),
-    ],
-)
-def test_the_list_warns_if_it_takes_back_the_writes_of_several_sessions(
-    writers: dict[str, tuple[int, ...]], warning: str
-) -> None:
-    living = LiveEnsemble(lambda: nullcontext(session_of(Client("/a", "/a/unchanged"), float("inf"))), 1 << 20)
-    then = {"/a": EMPTY._replace(data=b"former"), "/a/b": EMPTY, "/a/unchanged": EMPTY}
-    past = PastSubtree(then, 7, 0.0, "", "", later_writers=writers)
-    listed = subtree_output.format_comparison(planner.compare_with_past(living, lambda top: past, "/a", False))
-    assert (f"WARNING: {warning}" in listed and "docs/after-lost-writes.md" in listed) if warning else "WARNING" not in listed
+def test_a_restore_without_sessions_warns_of_lost_writes() -> None:
+    listed = subtree_output.format_comparison(compare(Client("/a"), {"/a": EMPTY._replace(data=b"former")}))
+    assert "WARNING: This takes back the writes of all clients" in listed and "docs/after-lost-writes.md" in listed
+
+
+def test_the_lowest_versions_come_back_within_the_limits_and_the_others_are_named(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(diff, "MAX_VERSION_WRITES", 60_000)
+    lost = {"/a/large": 20_000, "/a/overflow": -5, "/a/z": 12_001}
+    versions = {"/a": 3, **{f"/a/{number}": 11_000 for number in range(5)}, **lost}
+    comparison = compare(Client(), {path: with_stat(version=version) for path, version in versions.items()})
+    assert json.loads(subtree_output.format_comparison_json(comparison))["lost_versions"] == lost
+    assert comparison.plan.write_count == len(versions) + 55_003
+    listed = subtree_output.format_comparison(comparison)
+    assert "cannot restore the version of /a/large (20,000 then" in listed and "55,003 of these writes" in listed
+    assert "is back" not in subtree_output.describe_result(comparison)

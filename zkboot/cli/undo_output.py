@@ -1,0 +1,92 @@
+"""The end of an undo: whether it has worked, what is left, and the command for that."""
+
+import time
+from collections.abc import Iterator
+
+from zkboot.cli.subtree_output import advise_on_conflicts, describe_conflicts, format_lists
+from zkboot.history.printed_commands import format_history_command, format_restore_command
+from zkboot.loop import cycle_log
+from zkboot.subtree.conflicts import describe_later_writers, format_wider_undo
+from zkboot.subtree.planner import SubtreeComparison
+from zkboot.subtree.undo import UndoRequest
+from zkboot.text import escape_unprintable
+
+AFTER_AN_UNDO = "if Kafka, Solr or ClickHouse uses these znodes, take the steps in docs/after-lost-writes.md#after-an-undo"
+SKIPPED = "written by a client during the undo"
+
+
+def format_conflicts(comparison: SubtreeComparison) -> str:
+    """Return the znodes that the undo has left to other writers. There may be more than the operator has seen in the plan."""
+    return "\n".join(format_lists({"not touched:": describe_conflicts(_advise_on_untouched(comparison))}))
+
+
+def format_conflicts_json(comparison: SubtreeComparison) -> str:
+    conflicts = _advise_on_untouched(comparison)
+    return cycle_log.format_json_line(time.time(), "these znodes were not touched", {"conflicts": conflicts}) if conflicts else ""
+
+
+def _advise_on_untouched(comparison: SubtreeComparison) -> dict[str, str]:
+    return dict.fromkeys(comparison.skipped_paths, SKIPPED) | advise_on_conflicts(comparison)
+
+
+def describe_end(comparison: SubtreeComparison, request: UndoRequest) -> Iterator[str]:
+    """Yield the last lines. `is back` means that nothing of the selected changes stays."""
+    path = escape_unprintable(comparison.path)
+    changes = f"the {'matching ' * bool(request.selection.patterns)}changes of {request.selection.describe()}"
+    warning = f" (WARNING: {comparison.past.warning})" if comparison.past.warning else ""
+    unfinished, left = list(_describe_unfinished(comparison, request)), list(_describe_left(comparison, request))
+    if unfinished:
+        yield f"the undo is NOT complete: some of {changes} are still in {path}{warning}"
+    elif left:
+        yield f"the undo has worked: {changes} in {path} are taken back, with these exceptions{warning}"
+    else:
+        yield f"the undo has worked: {path} is back without {changes}{warning}"
+    yield from left
+    yield from unfinished
+    yield AFTER_AN_UNDO
+
+
+def describe_later_writes(comparison: SubtreeComparison, request: UndoRequest) -> str:
+    conflicts = comparison.conflicts
+    facts = (
+        f"{_count(len(conflicts))} left as {describe_later_writers(conflicts)} wrote {'it' if len(conflicts) == 1 else 'them'}"
+    )
+    if command := format_wider_undo(conflicts, request.selection):
+        return f"{facts}. That may be good work. Only if it is wrong too, take back all their changes there with `{command}`"
+    return f"{facts}. `{format_history_command(comparison.path)} --below` shows those changes"
+
+
+def _describe_left(comparison: SubtreeComparison, request: UndoRequest) -> Iterator[str]:
+    """Yield what stays although the undo has done all that is right."""
+    if comparison.conflicts:
+        yield describe_later_writes(comparison, request)
+    if comparison.plan.kept_paths and request.delete_newer:
+        yield f"{_count(len(comparison.plan.kept_paths))} not deleted, because of children that stay (`keep` in the list)"
+    if comparison.exempt_paths:
+        yield f"{_count(len(comparison.exempt_paths))} left alone on purpose (`leave alone` in the list)"
+    if comparison.lost_versions:
+        first = escape_unprintable(next(iter(comparison.lost_versions)))
+        yield f"{_count(len(comparison.lost_versions))} created with version 0, such as {first}: restart their clients"
+    if comparison.missing_ephemerals:
+        yield f"{_count(len(comparison.missing_ephemerals))} ephemeral, and cannot come back: restart their clients"
+
+
+def _describe_unfinished(comparison: SubtreeComparison, request: UndoRequest) -> Iterator[str]:
+    """Yield what is still wrong."""
+    if count := len(comparison.kind_changes) + len(comparison.kept_acl_paths):
+        yield (
+            f"{_count(count)} not given the former kind or ACLs (`cannot restore` in the list): see"
+            " docs/backup-and-recovery.md#what-comes-back"
+        )
+    created_paths = () if request.delete_newer else comparison.plan.kept_paths
+    problems = [f"{_count(len(comparison.skipped_paths))} {SKIPPED}"] if comparison.skipped_paths else []
+    if created_paths:
+        problems.append(f"{_count(len(created_paths))} created by these changes, and not deleted")
+    if problems:
+        command = format_restore_command(request.path, request.before.zxid or comparison.past.last_zxid + 1, request.selection)
+        flags = " --delete-newer" * bool(created_paths or request.delete_newer) + " --reuse-numbers" * request.reuse_numbers
+        yield f"{', and '.join(problems)}. To finish the undo, run `{command}{flags}`"
+
+
+def _count(count: int) -> str:
+    return "1 znode was" if count == 1 else f"{count:,} znodes were"
