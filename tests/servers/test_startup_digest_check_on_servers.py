@@ -16,6 +16,8 @@ from tests.lab.settings import SMALL_JVM_FLAGS
 from zkboot.model import ClusterIdentity, Configuration, Mode
 from zkboot.zookeeper.data import startup_digest_check
 
+SESSION_SECONDS = 60  # with the lab's tick, a session would last 4 s, and a server on a busy machine can stall for longer
+
 
 def seed_again(machine: Machine, generation: int) -> None:
     """Begin a generation from this disk, with all sessions ended and numbers skipped."""
@@ -69,7 +71,7 @@ def all_kinds_of_writes(address: str) -> Iterator[None]:
     def write(seed: int) -> None:
         draw = random.Random(seed)
         while not over.is_set():
-            with ensemble.client(address) as client:
+            with ensemble.client(address, SESSION_SECONDS) as client:
                 for _ in range(10):
                     sent = []
                     for _ in range(20):
@@ -86,7 +88,7 @@ def all_kinds_of_writes(address: str) -> Iterator[None]:
                         with suppress(KazooException):
                             one.get()
 
-    with ensemble.client(address) as client:
+    with ensemble.client(address, SESSION_SECONDS) as client:
         for parent in range(8):
             client.create(f"/p{parent}")
             for one in [client.create_async(f"/p{parent}/fill{number}", bytes(200)) for number in range(500)]:
@@ -109,7 +111,7 @@ def all_kinds_of_writes(address: str) -> Iterator[None]:
     ids=["copied snapshots", "fuzzy snapshots", "no digests"],
 )
 def test_a_right_tree_is_never_found_wrong(tmp_path: Path, settings: dict[str, object]) -> None:
-    with open_machines(tmp_path, 2, **settings) as (leader, other):
+    with open_machines(tmp_path, 2, max_session_timeout=1000 * SESSION_SECONDS, **settings) as (leader, other):
         leader.create()
         members = leader.server.read_configuration_and_identity(leader.address).configuration
         trails = []

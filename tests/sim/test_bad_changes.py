@@ -123,6 +123,17 @@ def test_a_superseded_canary_goes_although_old_members_are_overloaded(directed: 
     assert canary.machine.lifecycle != "InService" and not change.votes(canary.machine)
 
 
+def test_a_member_that_is_no_canary_does_not_leave_the_quorum_to_an_overloaded_voter(directed: Director) -> None:
+    leaving, overloaded, _ = leader_last(directed.grow(3), directed)
+    directed.sim.fleet.frozen = True
+    server(overloaded).gray = "overloaded"
+    leaving.machine.lifecycle = "Terminating:Wait"
+    directed.run(120)
+    assert directed.serves(leaving) and "stays until the ensemble can do without it" in leaving.said
+    server(overloaded).gray = ""
+    directed.wait(lambda: leaving.machine.lifecycle != "Terminating:Wait", "it has left", 120)
+
+
 def test_a_canary_keeps_its_data_if_the_quorum_ends_right_after_it_has_left(directed: Director) -> None:
     change, old = apply(directed, SMALL_HEAP)
     (canary,) = change.list_canaries()
