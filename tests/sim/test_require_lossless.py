@@ -124,3 +124,24 @@ def test_a_seed_with_less_data_than_was_proved_halts(directed: Director) -> None
     assert not directed.record().started
     directed.sim.run_operator_command(seed, "reseed")
     assert_serves_again(directed)
+
+
+@pytest.mark.parametrize(("size", "failure"), ((1, "damaged"), (3, "damaged"), (3, "seed lost")))
+def test_the_former_data_serves_again_after_a_restore_that_never_started(directed: Director, size: int, failure: str) -> None:
+    seed, *_ = directed.grow(size)
+    sim = directed.sim
+    directed.back_up()
+    directed.run(3)
+    name = sim.backups.made[0].about.name
+    hold = directed.hold(seed, "after name seed")
+    sim.run_operator_command(seed, "restore", live=True, source=sim.backups.prefix + name)
+    directed.wait(lambda: directed.record().generation == 2, "the restore has named its seed")
+    if failure == "damaged":
+        sim.backups.damaged.add(name)
+        directed.release(hold)
+    else:
+        directed.terminate(seed)
+    sim.fleet.frozen = False
+    assert_serves_again(directed)
+    origin = directed.record().origin
+    assert directed.record().generation == 3 and origin and origin.whole

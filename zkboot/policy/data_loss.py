@@ -106,12 +106,25 @@ def possible_quorum_configurations(view: ClusterView) -> list[Configuration]:
     return with_later_proposals(view.newest_committed_configuration, view.data_by_instance.values())
 
 
+def view_of_last_generation_with_writes(view: ClusterView) -> ClusterView:
+    """Return the view of the former generation if the record's own has never started, as after a restore that has failed.
+
+    The former generation can have acknowledged no write since it was replaced, so its voters' data still proves what it had.
+    """
+    record = view.record
+    if record is None or generation_may_have_writes(record) or record.generation - 1 not in record.created:
+        return view
+    former = record._replace(generation=record.generation - 1, state=GenerationState.CREATED)
+    return ClusterView(view.observation._replace(record=former))
+
+
 def data_is_lossless(view: ClusterView, data_rank: DataRank) -> bool:
     """Whether data with that epoch and zxid provably has every acknowledged write."""
     if view.observation.is_forked:  # each of the two pasts lacks writes of the other
         return False
     if (lossless_zxid := inherited_lossless_zxid(view.record)) is not None:
         return data_rank[1] >= lossless_zxid
+    view = view_of_last_generation_with_writes(view)
     return has_every_acknowledged_write(
         data_rank, possible_quorum_configurations(view), lambda voter: rank_of_final_data(view, voter)
     )
