@@ -4,7 +4,6 @@ Each command is a whole process, and undoes the same mistake. The times are by t
 """
 
 import os
-from collections import defaultdict
 from collections.abc import Callable, Sequence
 from unittest.mock import patch
 
@@ -45,7 +44,8 @@ MISTAKES: dict[str, Callable[[KazooClient], None]] = {
 }
 
 
-def measure_restore(zk: Group, mistake: Callable[[KazooClient], None], names_session: bool) -> busy.Used:
+def measure_restore(zk: Group, mistake: Callable[[KazooClient], None], names_session: bool) -> list[busy.Used]:
+    """Return what the command uses. With --session, also what its second run uses, which has nothing left to write."""
     member = zk.leader()
     with ensemble.client(member.address, 30) as client:
         good_data = client.get(LEAVES[0])[0]
@@ -56,8 +56,9 @@ def measure_restore(zk: Group, mistake: Callable[[KazooClient], None], names_ses
         flags += ["--session", hex(client.client_id[0]), "--until", hex(client.last_zxid)] * names_session
         mark = client.create("/mark", sequence=True)
         zk.wait_until(lambda: member.zkboot("show", mark).returncode == 0, "the stream has the mistake", 300)
+        command = *member.command, "restore", "--path", TOP, *flags, "--confirm", zk.plan.cluster
         with patch.dict(os.environ, member.shell_environment()):
-            used = busy.used(*member.command, "restore", "--path", TOP, *flags, "--confirm", zk.plan.cluster)
+            used = [busy.used(*command) for _ in range(1 + names_session)]
         client.sync("/")
         assert client.get(LEAVES[0])[0] == good_data
     return used
@@ -70,10 +71,16 @@ def undo(samples: int, step: Step) -> Figures:
         with ensemble.client(zk.leader().address, 30) as client:
             write_each(PATHS, lambda path: client.create_async(path, os.urandom(DATA_BYTES)))
         for name, mistake in MISTAKES.items():
-            found = defaultdict[bool, list[busy.Used]](list)
-            for names_session in (False, True) * samples:
+            plain, first, second = [], [], []
+            for _ in range(samples):
                 step(name)
-                found[names_session].append(measure_restore(zk, mistake, names_session))
-            for what, field, unit in ((f"{len(PATHS) - 1:,} znodes, {name}", "wall", "s"), ("  its memory", "mib", "MiB")):
-                ours, theirs = (tuple(getattr(used, field) for used in found[flag]) for flag in (True, False))
-                yield Figure(what, unit, ours, theirs, "the restore without --session")
+                plain += measure_restore(zk, mistake, names_session=False)
+                first_run, second_run = measure_restore(zk, mistake, names_session=True)
+                first.append(first_run)
+                second.append(second_run)
+            for what, field, unit, ours, theirs, other in (
+                (f"{len(PATHS) - 1:,} znodes, {name}", "wall", "s", first, plain, "the restore without --session"),
+                ("  its memory", "mib", "MiB", first, plain, "the restore without --session"),
+                ("  the memory of a second run", "mib", "MiB", second, first, "the first run"),
+            ):
+                yield Figure(what, unit, *(tuple(getattr(used, field) for used in runs) for runs in (ours, theirs)), other)
