@@ -366,7 +366,7 @@ def with_older_backup(view: ClusterView, seconds: float) -> ClusterView:
 
 def recovers_by_itself(view: ClusterView) -> bool:
     """Whether a new generation may begin without an operator, after the majority is lost."""
-    if view.observation.move_notice or isinstance(view.observation.backup, Unknown):
+    if view.observation.move_notice or view.observation.is_forked or isinstance(view.observation.backup, Unknown):
         return False
     if majority_lost.copy_bucket_is_ahead(view):
         return False

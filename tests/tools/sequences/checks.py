@@ -7,6 +7,7 @@ from contextlib import closing, suppress
 from itertools import pairwise
 from pathlib import Path
 
+from tests.lab.laptop import CLUSTER
 from tests.lab.machines import Machine
 from tests.tools.sequences import model
 from tests.tools.sequences.client import Connection
@@ -15,6 +16,7 @@ from tests.tools.sequences.events import SOON, at_once
 from tests.tools.sequences.operator import PROOF_IS_MISSING, Advice, read
 from tests.tools.sequences.scene import Scene, voters_of
 from tests.tools.sequences.znodes import Tree
+from zkboot.stream import fork_markers
 
 # Words in the halts that the manual allows while the bucket is whole
 ONLY_VOTER_IS_STUCK = "is stuck, and no other voter"
@@ -80,6 +82,10 @@ def gets_in(machine: Machine, certificate: Path) -> bool:
 def of_marks(scene: Scene) -> Iterator[str]:
     if is_marked(scene):
         yield "the cluster that takes the writes is marked as moved or as a rehearsal"
+    if not scene.bucket_was_deleted:  # no event brings volumes back from snapshots
+        folder = f"streams/{CLUSTER}/{scene.record['cluster_id']}/{fork_markers.MARKER_FOLDER}"
+        for marker in scene.region.client("s3").list_objects_v2(Bucket=scene.bucket.name, Prefix=folder).get("Contents", ()):
+            yield f"a generation is marked as forked: {marker['Key']}"
 
 
 def may_halt(scene: Scene, advice: Advice) -> bool:
