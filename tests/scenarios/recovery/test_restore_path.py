@@ -117,7 +117,7 @@ def test_the_printed_commands_take_a_restore_back(zk: Group) -> None:
         wait_for_history("/tables/added", "created")
 
         # An empty variable has made `/tables/$NAME` mean all tables.
-        restored = type_last_command(f"zkboot restore --path /tables/ --before {before:#x}")
+        restored = type_last_command(f"zkboot restore --path /tables/ --before {before:#x}", "writes of all clients")
         assert read_tables() == old_tables | {"/tables/added": new_tables["/tables/added"]}
         session.create("/tables/later", b"good work")
         new_tables["/tables/later"] = read_tables()["/tables/later"]
@@ -131,4 +131,4 @@ def test_the_printed_commands_take_a_restore_back(zk: Group) -> None:
         assert session.get("/tables/dropped")[0] == b"old"
         type_last_command(restored)
         assert read_tables() == new_tables
-        type_last_command(f"zkboot restore --path /tables --before {before:#x}", "takes back the writes of more than one session")
+        type_last_command(f"zkboot restore --path /tables --before {before:#x}", "takes back the writes of all clients")
