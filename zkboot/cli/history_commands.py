@@ -27,9 +27,11 @@ def history(options: Namespace) -> int:
     """Show when a znode was created, changed and deleted.
 
     The command reads the backups and the stream in the bucket, and needs no server. For each change, it shows the time, the
-    transaction (zxid), the size of the data and the client's session. It ends with rows that say who has deleted or
-    overwritten how many znodes, or has changed their ACLs. Each row has the command that takes back only these changes. If there
-    are several rows, choose the one of the mistake.
+    transaction (zxid), the size of the data and the client's session.
+
+    It ends with rows. A row is all that a session did without a pause of a minute, and has the command that takes back only these
+    changes. If the row may begin with good work, a second command takes back only its last part. Rows that have only created
+    znodes stand first, and their commands delete. If there are several commands, choose the one of the mistake.
 
     The command names each gap in the stream (with --json, on standard error). If it finds no change, the exit code is 1, or 3 if
     a gap may hide a change.

@@ -1,6 +1,7 @@
 """The end of `zkboot history`: who has changed what, each with the command that takes it back.
 
-Operators run the last line. So that line is a command only if there is nothing to choose.
+Operators run the last line. So that line is a command only if there is nothing to choose. A row of creations alone is mostly
+good work, and its command deletes. So it stands first, and is no choice.
 """
 
 from collections.abc import Iterator
@@ -9,33 +10,45 @@ from zkboot.cli.command_hints import HintRewriter
 from zkboot.history.printed_commands import format_restore_command
 from zkboot.history.reader import ZnodeHistory
 from zkboot.history.rows import Row, ZnodeVersion
+from zkboot.history.session_runs import TRANSIENT
 from zkboot.history.session_selection import format_session_id
 from zkboot.history.znode_paths import PROTECTED_PATHS, is_in_any_subtree
 from zkboot.text import escape_unprintable, format_duration, format_time_with_ms, quote_for_shell
 
 MAX_NAME_CHARACTERS = 200
-VERBS = {"deleted": "deleted", "changed": "overwrote", "ACLs changed": "changed the ACLs of", "created": "created"}
+VERBS = {
+    "deleted": "deleted",
+    "changed": "overwrote",
+    "ACLs changed": "changed the ACLs of",
+    "created": "created",
+    TRANSIENT: "created and then deleted",
+}
 EPHEMERAL_CAUSES = ("session ended", "recovery")
 UNCLEAR_HISTORY_PAGE = "docs/backup-and-recovery.md#if-the-history-is-not-clear"
 CHOICE_PAGE = "docs/backup-and-recovery.md#choose-the-row"
 
 
 def format_rows(history: ZnodeHistory, hints: HintRewriter) -> Iterator[str]:
-    row_count = len(history.rows) + bool(history.deleted_in_gaps)
-    if not row_count:
+    if not (history.rows or history.deleted_in_gaps):
         return
+    choices = [row for row in history.rows if not row.is_creation]
+    choice_count = len(choices) + bool(history.deleted_in_gaps)
     yield "Who has changed what:"
-    # Busy writers come first, so that they push no other row out of sight.
-    for row in sorted(history.rows, key=lambda row: not row.left_out_count):
+    # Busy writers come before the others, so that they push no other row out of sight.
+    for row in sorted(history.rows, key=lambda row: (not row.is_creation, not row.is_of_busy_writer)):
         yield _describe_row(row)
-        yield from (f"  {line}" for line in _suggest_commands(history, row, hints, is_only_row=row_count == 1))
+        yield from (f"  {line}" for line in _suggest_commands(history, row, hints, is_only_row=choice_count == 1))
     if history.deleted_in_gaps:
         yield f"In a gap, an unknown session deleted {shorten_name(history.deleted_in_gaps[0])}"
         yield from (f"  {line}" for line in _suggest_last_seen(history, hints))
-    has_restore = any(row.first_event.command == "restore" for row in history.rows)
-    if row_count > 1 or has_restore:
+    has_restore = any(row.first_event.command == "restore" for row in choices)
+    if choice_count > 1 or has_restore:
         restored = ", and a restore may have undone the mistake already" * has_restore
         yield f"Choose the row of the mistake, and run only its command. Other rows may be good work{restored} ({CHOICE_PAGE})."
+    elif not choice_count:
+        yield f"Choose a row only if a creation was the mistake. These rows have only created znodes ({CHOICE_PAGE})."
+    elif choices and len(choices[0].parts) > 1:
+        yield f"Choose one command of the last row, by the time at which the mistake began ({CHOICE_PAGE})."
 
 
 def _describe_row(row: Row) -> str:
@@ -46,7 +59,7 @@ def _describe_row(row: Row) -> str:
         return f"{when}  {writer or 'an unknown session'} {VERBS[first.action]} {path}"
     if row.znode_count == 1:
         return f"{when}  {_describe_writer(row)} {VERBS[next(iter(row.counts))]} {path}"
-    done = (f"{verb} {count:,} znode{'s' * (count != 1)}" for action, verb in VERBS.items() if (count := row.counts.get(action)))
+    done = (f"{verb} {_count_znodes(count)}" for action, verb in VERBS.items() if (count := row.counts.get(action)))
     duration = format_duration(abs(row.last_event.timestamp - first.timestamp))
     return f"{when}  {_describe_writer(row)} {' and '.join(done)} in {path}, within {duration}"
 
@@ -65,23 +78,38 @@ def _describe_writer(row: Row) -> str:
     return f"{session}, by zkboot {first.command}," if first.command else session
 
 
+def _count_znodes(count: int) -> str:
+    return f"{count:,} znode{'s' * (count != 1)}"
+
+
 def _suggest_commands(history: ZnodeHistory, row: Row, hints: HintRewriter, is_only_row: bool) -> Iterator[str]:
-    if row.left_out_count:
-        yield f"This is a busy writer. Some of its rows are left out ({row.left_out_count:,}). For these, see {CHOICE_PAGE}"
     if row.may_begin_earlier:
         yield "It may have begun earlier, before --since or in a gap. This row has only the changes that are listed."
-    if row.selection is None or row.version in history.unreachable_versions:
-        yield from _suggest_version(history, row.version, "before that", hints, row.last_event.cause)
-        return
-    if (is_only_row and row.znode_count == 1) or _reads_elsewhere(hints):
-        yield _format_show_line(row.version, "before that", hints)
-    if _reads_elsewhere(hints):
-        return
-    command = format_restore_command(*row.version, row.selection)
+    for part in row.parts:
+        when = "before its last part" if part is row.last_part else "before that"
+        if part.selection is None or part.version in history.unreachable_versions:
+            yield from _suggest_version(history, part.version, when, hints, part.last_event.cause)
+            continue
+        if not part.only_deletes and ((is_only_row and part.znode_count == 1) or _reads_elsewhere(hints)):
+            yield _format_show_line(part.version, when, hints)
+        if not _reads_elsewhere(hints):
+            command = format_restore_command(part.emptied_parent or part.version.path, part.version.before_zxid, part.selection)
+            command += " --delete-newer" * ("created" in part.counts)
+            yield f"{_describe_command(row, part)}: {hints.rewrite_text(command)}"
+
+
+def _describe_command(row: Row, part: Row) -> str:
     if row.first_event.command == "restore":
-        yield f"Only if that restore was wrong: {hints.rewrite_text(command + ' --delete-newer' * ('created' in row.counts))}"
-    else:
-        yield f"To take that back: {hints.rewrite_text(command)}"
+        return "Only if that restore was wrong"
+    znodes = _count_znodes(part.znode_count - part.counts.get(TRANSIENT, 0))
+    extent = f" ({znodes}, from {format_time_with_ms(part.first_event.timestamp)} on)" if row.last_part else ""
+    if part.only_deletes:
+        return f"Only if what it created should not exist, this deletes it{extent}"
+    created_count = part.counts.get("created", 0)
+    deletion = f", and delete the {_count_znodes(created_count)} that it created" if created_count else ""
+    if part is row.last_part:
+        return f"To take back only its last part{extent}{deletion}"
+    return f"To take {'all of that' if row.last_part else 'that'} back{extent}{deletion}"
 
 
 def _suggest_last_seen(history: ZnodeHistory, hints: HintRewriter) -> Iterator[str]:

@@ -3,7 +3,7 @@
 import heapq
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from functools import partial
+from functools import cache, partial
 from math import inf
 from typing import NamedTuple
 
@@ -13,7 +13,7 @@ from zkboot.errors import UnknownFact, UnreadableObject
 from zkboot.history import past_znodes, shell_loops, stream_coverage
 from zkboot.history.rows import Row, ZnodeVersion, list_rows
 from zkboot.history.session_lives import SessionLives
-from zkboot.history.session_runs import MAX_PAUSE_SECONDS, cut_into_runs
+from zkboot.history.session_runs import MAX_PAUSE_SECONDS, Run, cut_into_runs
 from zkboot.history.stream_coverage import StreamGap
 from zkboot.history.znode_events import ZnodeEvent, infer_events_from_stat, make_events
 from zkboot.history.znode_paths import PROTECTED_PATHS, is_in_any_subtree
@@ -25,6 +25,7 @@ from zkboot.zookeeper.file_formats.znode_tree import Subtree, SubtreeDepth, Znod
 
 # If the descendants are not listed, their deletions are searched for in this time before each deletion of the znode.
 SEARCH_SECONDS = 7200.0
+EphemeralCreations = dict[tuple[str, int], int]  # the owner of each ephemeral znode, by its path and the zxid of its creation
 
 
 class ZnodeHistory(NamedTuple):
@@ -57,7 +58,7 @@ class ZnodeHistory(NamedTuple):
     def former_versions(self) -> list[ZnodeVersion]:
         """The versions that an operator may want back: those of the `rows`, and that before a deletion in a gap."""
         last_seen = [ZnodeVersion(path, self.last_seen_zxid + 1) for path in self.deleted_in_gaps[:1]]
-        return [row.version for row in self.rows] + last_seen
+        return [part.version for row in self.rows for part in row.parts] + last_seen
 
 
 def read_znode_history(
@@ -116,10 +117,19 @@ def _read_history(
         unlisted_change_zxid=descendants.last_zxid,
     )
     restorable = list(_select_restorable_events(events, since, ephemeral_creations))
-    if descendants.has_changes and (deletions := [event for event in restorable if event.action == "deleted"]):
-        rows = _list_rows(history, _add_descendants(chain, restorable, deletions, lives), lives, hidden_until, path)
-    else:
-        rows = _list_rows(history, restorable, lives, hidden_until)
+    find_stretch = partial(bisect_left, [gap.last_zxid for gap in history.gaps])
+    runs = list(cut_into_runs(restorable, find_stretch))
+    deletions = [event for event in restorable if event.action == "deleted"]
+    if descendants.has_changes and (deletions or any(run.first.zxid < run.last.zxid for run in runs)):
+        below = _DescendantSearch(path, deletions, runs).read_events(chain, lives)
+        runs = [
+            run
+            for run in cut_into_runs(heapq.merge(below, restorable, key=lambda event: event.zxid), find_stretch)
+            if path in run.effects or "deleted" in run.actions
+        ]
+        if deletions:  # the search for the descendants' deletions goes back beyond `--since`
+            hidden_until = -inf
+    rows = _list_rows(history, runs, lives, hidden_until)
     rows += _list_rows_without_session(history, rows)
     history = history._replace(rows=tuple(sorted(rows, key=lambda row: row.version.before_zxid)))
     return history._replace(
@@ -148,14 +158,15 @@ class _DescendantWatch:
                 self.last_zxid = zxid
 
 
-def _infer_events(tree: Subtree) -> Iterator[tuple[ZnodeEvent, bool]]:
-    """Yield the events that a backup's tree shows, each with whether it creates an ephemeral znode."""
+def _infer_events(tree: Subtree) -> Iterator[tuple[ZnodeEvent, int]]:
+    """Yield the events that a backup's tree shows, each with the owner of an ephemeral znode that it creates."""
     for event in sorted(event for name, znode in tree.znodes.items() for event in infer_events_from_stat(name, znode)):
-        yield event, event.action == "created" and tree.znodes[event.path].kind == "ephemeral"
+        znode = tree.znodes[event.path]
+        yield event, znode.stat.ephemeral_owner if event.action == "created" and znode.kind == "ephemeral" else 0
 
 
-def _replay_events(tree: Subtree, block: LogBlock, commands: Mapping[int, str]) -> Iterator[tuple[ZnodeEvent, bool]]:
-    """Apply a block of the stream to the tree, and yield its events, each with whether it creates an ephemeral znode."""
+def _replay_events(tree: Subtree, block: LogBlock, commands: Mapping[int, str]) -> Iterator[tuple[ZnodeEvent, int]]:
+    """Apply a block to the tree, and yield its events, each with the owner of an ephemeral znode that it creates."""
     for record in block.find_records_containing(tree.relevant_byte_patterns):
         if changes := tree.apply_transaction(record, "the stream"):
             header = decode_header(record)
@@ -174,24 +185,24 @@ class _NeededEvents:
         self._first_gap_start = min((gap.after_zxid for gap in gaps), default=inf)
         self._existing: dict[str, ZnodeEvent] = {}
         self._later: list[ZnodeEvent] = []
-        self.ephemeral_creations: set[tuple[str, int]] = set()  # the path and the zxid of each
+        self.ephemeral_creations: EphemeralCreations = {}
         self.hidden_until = -inf  # the time of the last change that `since` hides
 
-    def add(self, replayed: Iterable[tuple[ZnodeEvent, bool]]) -> list[ZnodeEvent]:
+    def add(self, replayed: Iterable[tuple[ZnodeEvent, int]]) -> list[ZnodeEvent]:
         """Note further events, and return those that may be listed."""
         earlier_count = len(self._later)
-        for event, creates_ephemeral in replayed:
-            if creates_ephemeral:
-                self.ephemeral_creations.add((event.path, event.zxid))
+        for event, owner in replayed:
+            if owner:
+                self.ephemeral_creations[event.path, event.zxid] = owner
             is_listed = self._since.is_reached_at(event.zxid, event.timestamp)
-            if not is_listed and event.action != "created":
+            if not is_listed and (event.action != "created" or (event.is_request and not owner)):
                 self.hidden_until = max(self.hidden_until, event.timestamp)
             # All later events are needed too, even if a leader's clock dates them before `since`.
             if is_listed or event.zxid > self._first_gap_start or self._later:
                 self._later.append(event)
             elif event.action == "deleted":
                 if forgotten := self._existing.pop(event.path, None):
-                    self.ephemeral_creations.discard((forgotten.path, forgotten.zxid))
+                    self.ephemeral_creations.pop((forgotten.path, forgotten.zxid), None)
             elif event.action == "created" or event.path not in self._existing:
                 self._existing[event.path] = event
         return self._later[earlier_count:]
@@ -200,8 +211,8 @@ class _NeededEvents:
         return [*self._existing.values(), *self._later]
 
 
-def _list_ephemeral_creations(znodes: Mapping[str, Znode]) -> set[tuple[str, int]]:
-    return {(path, znode.stat.czxid) for path, znode in znodes.items() if znode.kind == "ephemeral"}
+def _list_ephemeral_creations(znodes: Mapping[str, Znode]) -> EphemeralCreations:
+    return {(path, znode.stat.czxid): znode.stat.ephemeral_owner for path, znode in znodes.items() if znode.kind == "ephemeral"}
 
 
 def _find_creation(events: Iterable[ZnodeEvent], version: ZnodeVersion) -> tuple[str, int]:
@@ -211,47 +222,48 @@ def _find_creation(events: Iterable[ZnodeEvent], version: ZnodeVersion) -> tuple
 
 
 def _list_versions_without_session(history: ZnodeHistory) -> list[ZnodeVersion]:
-    streamed = {row.version for row in history.rows if row.selection}
+    streamed = {part.version for row in history.rows if row.selection for part in row.parts}
     return [version for version in history.former_versions if version not in streamed]
 
 
+class _Reach(NamedTuple):
+    """Where `show` and `restore --path` get a version from. Between two versions with the same reach, all have that reach."""
+
+    is_exact: bool  # whether they get this history's data; if a gap is in the way, they take older data instead
+    source: object
+
+
 def _find_unreachable_versions(repository: BackupRepository, cluster_id: str, history: ZnodeHistory) -> Iterator[ZnodeVersion]:
-    """Each search lists the bucket. So one search also answers for the older rows that the same stream leads to."""
-    find_chain = partial(_find_exact_chain, repository, cluster_id, history)
-    first, end = history.chain.manifest, history.chain
-    is_unbroken = first.generation == end.generation and end.stream.find_gapless_spans_between(first.last, end.last_zxid)
-    reachable_after = inf  # each later row is reachable
-    for version in (row.version for row in reversed(history.rows) if row.selection):
-        if version.before_zxid > reachable_after:
-            continue
-        if (chain := find_chain(version.before_zxid)) is None:
-            yield version
-        elif not _may_use_old_logs(chain):
-            reachable_after = 0 if is_unbroken else chain.manifest.last
-    yield from (version for version in _list_versions_without_session(history) if not find_chain(version.before_zxid))
+    """Each search lists the bucket, and a busy writer has thousands of rows. So the versions are bisected."""
+    find_reach = cache(partial(_find_reach, repository, cluster_id, history))
+
+    def select_unreachable(versions: Sequence[ZnodeVersion]) -> Sequence[ZnodeVersion]:
+        if not versions:
+            return ()
+        if (reach := find_reach(versions[0].before_zxid)) == find_reach(versions[-1].before_zxid):
+            return () if reach.is_exact else versions
+        middle = len(versions) // 2
+        return [*select_unreachable(versions[:middle]), *select_unreachable(versions[middle:])]
+
+    streamed = [part.version for row in history.rows if row.selection for part in row.parts]
+    yield from select_unreachable(sorted(streamed, key=lambda version: version.before_zxid))
+    yield from (version for version in _list_versions_without_session(history) if not find_reach(version.before_zxid).is_exact)
 
 
-def _may_use_old_logs(chain: RestoreChain) -> bool:
-    """A later generation's stream may have logs of the backup's generation, which the search for an older row does not use."""
-    later_segments = (segment for segment in chain.stream.segments if segment.generation > chain.manifest.generation)
-    return any(segment.after_zxid < chain.last_zxid for segment in later_segments)
-
-
-def _find_exact_chain(
-    repository: BackupRepository, cluster_id: str, history: ZnodeHistory, before_zxid: int
-) -> RestoreChain | None:
-    """Return the chain by which `show` and `restore --path` get this history's data as it was right before that transaction.
-
-    If a gap is in the way, these commands take older data instead. A zxid may also occur in data that an import has replaced.
-    """
+def _find_reach(repository: BackupRepository, cluster_id: str, history: ZnodeHistory, before_zxid: int) -> _Reach:
     try:
         chain = search.find_restore_chain(repository, RestorePoint(hex(before_zxid), zxid=before_zxid), cluster_id)
-    except (search.NoBackupBeforeRestorePoint, UnreadableObject):
-        return None
+    except (search.NoBackupBeforeRestorePoint, UnreadableObject) as error:
+        return _Reach(False, type(error))
     # Only the stream shows which transaction the first one of an epoch follows.
     is_streamed = any(span.after_zxid < before_zxid <= span.last_zxid for span in history.chain.spans)
     is_exact = chain.last_zxid == before_zxid - 1 or (is_streamed and not chain.gap_reason)
-    return chain if is_exact and chain.entry.name not in history.unrelated_backup_names else None
+    # A zxid may also occur in data that an import has replaced.
+    if not is_exact or chain.entry.name in history.unrelated_backup_names:
+        return _Reach(False, (chain.entry.name, chain.last_zxid))
+    first, end = history.chain.manifest, history.chain
+    is_unbroken = first.generation == end.generation and end.stream.find_gapless_spans_between(first.last, end.last_zxid)
+    return _Reach(True, None if is_unbroken else (chain.entry.name, chain.generation))
 
 
 def _read_backup_or_advise(
@@ -272,22 +284,13 @@ def _read_backup_or_advise(
         raise error.with_way_around(f"to see only the later changes, repeat your command with --since {since.text}") from error
 
 
-def _list_rows(
-    history: ZnodeHistory, events: Iterable[ZnodeEvent], lives: SessionLives, hidden_until: float, listed_path: str = ""
-) -> list[Row]:
-    """Return the rows of the known sessions. With `listed_path`, a row for other znodes begins only with a deletion."""
-    gap_ends = [gap.last_zxid for gap in history.gaps]
-    runs = cut_into_runs(
-        events, partial(bisect_left, gap_ends), lambda event: listed_path in ("", event.path) or event.action == "deleted"
-    )
-    rows = list_rows(runs, lives)
-    # The search for the descendants' deletions goes back beyond `--since`.
-    unknown_until = [gap.ended_at for gap in history.gaps if gap.ended_at] + ([] if listed_path else [hidden_until])
+def _list_rows(history: ZnodeHistory, runs: Iterable[Run], lives: SessionLives, hidden_until: float) -> list[Row]:
+    """Return the rows of the known sessions."""
+    expiry_zxids = {event.path: event.zxid for event in history.events if event.cause == "expired"}
+    unknown_until = [hidden_until, *(gap.ended_at for gap in history.gaps if gap.ended_at)]
     return [
-        row._replace(may_begin_earlier=True)
-        if any(0 <= row.first_event.timestamp - time <= MAX_PAUSE_SECONDS for time in unknown_until)
-        else row
-        for row in rows
+        row._replace(may_begin_earlier=any(0 <= row.first_event.timestamp - time <= MAX_PAUSE_SECONDS for time in unknown_until))
+        for row in list_rows(runs, lives, expiry_zxids)
     ]
 
 
@@ -302,7 +305,8 @@ def _list_rows_without_session(history: ZnodeHistory, rows: Sequence[Row]) -> li
     wanted = {next(in_gaps, None)}
     if changes and (last := changes[-1]) is history.events[-1]:
         has_expired = last.cause == "expired" and last.path == history.path
-        if not rows or last.session is None or (has_expired and not any("deleted" in row.counts for row in rows)):
+        has_deletions = any("deleted" in part.counts for row in rows for part in row.parts)
+        if all(row.is_creation for row in rows) or last.session is None or (has_expired and not has_deletions):
             wanted.add(last)
     return [
         Row(ZnodeVersion(event.path, event.zxid), event, event)
@@ -317,20 +321,34 @@ def _has_existed_before(events: Iterable[ZnodeEvent], change: ZnodeEvent) -> boo
 
 
 def _select_restorable_events(
-    events: Iterable[ZnodeEvent], since: RestorePoint, ephemeral_creations: set[tuple[str, int]]
+    events: Iterable[ZnodeEvent], since: RestorePoint, ephemeral_creations: EphemeralCreations
 ) -> Iterator[ZnodeEvent]:
-    """Yield the events from the first listed one on, except those of znodes that are ephemeral, or ZooKeeper's or zkboot's."""
+    """Yield the events from the first listed one on that a command can take back. ZooKeeper's and zkboot's znodes have none."""
     has_begun = False
-    ephemeral_paths: set[str] = set()
+    ephemerals = _Ephemerals()
     for event in events:
-        if event.action == "created" and (event.path, event.zxid) in ephemeral_creations:
-            ephemeral_paths.add(event.path)
-        elif event.action == "created":
-            ephemeral_paths.discard(event.path)
-        is_restorable = event.path not in ephemeral_paths and not is_in_any_subtree(event.path, PROTECTED_PATHS)
+        is_restorable = ephemerals.follow(event, ephemeral_creations.get((event.path, event.zxid), 0))
         has_begun = has_begun or since.is_reached_at(event.zxid, event.timestamp)
-        if is_restorable and has_begun:
+        if is_restorable and has_begun and not is_in_any_subtree(event.path, PROTECTED_PATHS):
             yield event
+
+
+class _Ephemerals:
+    """An ephemeral znode belongs to its session. A command can only take back what others have written into it."""
+
+    def __init__(self) -> None:
+        self._owners: dict[str, int] = {}
+
+    def follow(self, event: ZnodeEvent, created_owner: int) -> bool:
+        """Note an event, and return whether a command can take it back."""
+        if event.action == "deleted":
+            return not self._owners.pop(event.path, 0)
+        if event.action == "created":
+            self._owners.pop(event.path, 0)  # a gap may hide its deletion
+            if created_owner:
+                self._owners[event.path] = created_owner
+            return not created_owner
+        return self._owners.get(event.path, 0) != event.session
 
 
 def _find_znodes_expected_in_backup(events: Iterable[ZnodeEvent], backup: Manifest) -> dict[str, int]:
@@ -339,42 +357,51 @@ def _find_znodes_expected_in_backup(events: Iterable[ZnodeEvent], backup: Manife
     return {path: event.zxid for path, event in last_events.items() if event.action != "deleted"}
 
 
-def _add_descendants(
-    chain: RestoreChain, events: Sequence[ZnodeEvent], deletions: Sequence[ZnodeEvent], lives: SessionLives
-) -> Iterator[ZnodeEvent]:
-    """Return a znode's events together with those of its descendants before each deletion. This reads the stream again.
+class _DescendantSearch:
+    """Reads the stream again, for those changes below a znode that the rows of the znode itself need.
 
-    ZooKeeper has no recursive delete: clients delete the descendants one after the other, and then the znode itself.
+    ZooKeeper has no recursive delete: clients delete the descendants one after the other, and then the znode itself. And a row's
+    command also takes back what its session has written below the znode between the row's first change and its last.
     """
-    return heapq.merge(_read_descendants_events(chain, deletions, lives), events, key=lambda event: event.zxid)
 
+    def __init__(self, path: str, deletions: Sequence[ZnodeEvent], runs: Sequence[Run]) -> None:
+        self._prefix = f"{path.rstrip('/')}/"
+        self._path = path
+        self._deletions = deletions
+        self._runs = sorted(runs, key=_get_end_of_run)
+        self._first_zxid = min((run.first.zxid for run in runs), default=inf)
+        self._last = max([*deletions, *(run.last for run in runs)], key=lambda event: event.zxid)
+        self._ephemerals = _Ephemerals()
 
-def _read_descendants_events(chain: RestoreChain, deletions: Sequence[ZnodeEvent], lives: SessionLives) -> Iterator[ZnodeEvent]:
-    prefix = f"{deletions[0].path}/"
-    zxids = [deletion.zxid for deletion in deletions]
-    ephemeral_paths = set()
+    def read_events(self, chain: RestoreChain, lives: SessionLives) -> Iterator[ZnodeEvent]:
+        for block in chain.stream.read_blocks(chain.spans):
+            lives.note_beginnings(block)
+            is_needed = block.last_zxid >= self._first_zxid or self._leads_to_deletion(block.after_zxid + 1, lives.read_until)
+            events = list(self._decode_events(block, lives.commands)) if is_needed else []
+            lives.note_ends(block, events)
+            yield from events
+            if block.last_zxid >= self._last.zxid and lives.read_until > self._last.timestamp + shell_loops.MAX_EXPIRY_SECONDS:
+                return
 
-    def leads_to_deletion(zxid: int, timestamp: float) -> bool:
-        return zxid <= zxids[-1] and deletions[bisect_left(zxids, zxid)].timestamp - timestamp <= SEARCH_SECONDS
-
-    def decode_events(block: LogBlock) -> Iterator[ZnodeEvent]:
-        for record in block.find_records_containing([prefix.encode()]):
+    def _decode_events(self, block: LogBlock, commands: Mapping[int, str]) -> Iterator[ZnodeEvent]:
+        for record in block.find_records_containing([self._prefix.encode()]):
             header = decode_header(record)
-            if not leads_to_deletion(header.zxid, header.time_ms / 1000):
+            if not (self._leads_to_deletion(header.zxid, header.time_ms / 1000) or self._is_in_run(header.session, header.zxid)):
                 continue
-            changes = [change for change in decode_effect(record, "the stream").changes if change.path.startswith(prefix)]
-            for event, creates_ephemeral in make_events(header, changes, lives.commands.get(header.session)):
-                if creates_ephemeral:
-                    ephemeral_paths.add(event.path)
-                elif event.path not in ephemeral_paths:
+            changes = [change for change in decode_effect(record, "the stream").changes if change.path.startswith(self._prefix)]
+            for event, owner in make_events(header, changes, commands.get(header.session)):
+                is_below = event.path != self._path and not is_in_any_subtree(event.path, PROTECTED_PATHS)
+                if is_below and self._ephemerals.follow(event, owner):
                     yield event
-                elif event.action == "deleted":
-                    ephemeral_paths.remove(event.path)
 
-    for block in chain.stream.read_blocks(chain.spans):
-        lives.note_beginnings(block)
-        events = list(decode_events(block)) if leads_to_deletion(block.after_zxid + 1, lives.read_until) else []
-        lives.note_ends(block, events)
-        yield from events
-        if block.last_zxid >= zxids[-1] and lives.read_until > deletions[-1].timestamp + shell_loops.MAX_EXPIRY_SECONDS:
-            return
+    def _leads_to_deletion(self, zxid: int, timestamp: float) -> bool:
+        index = bisect_left(self._deletions, zxid, key=lambda deletion: deletion.zxid)
+        return index < len(self._deletions) and self._deletions[index].timestamp - timestamp <= SEARCH_SECONDS
+
+    def _is_in_run(self, session: int, zxid: int) -> bool:
+        index = bisect_left(self._runs, (session, zxid), key=_get_end_of_run)
+        return any(run.session == session and run.first.zxid <= zxid for run in self._runs[index : index + 1])
+
+
+def _get_end_of_run(run: Run) -> tuple[int, int]:
+    return run.session, run.last.zxid

@@ -1,29 +1,23 @@
-"""Cuts each session's changes into runs. A run is what one row of `zkboot history` says, and what its command takes back.
+"""Cuts each session's changes into runs. A run is all that a session has done without a pause, and is one row of `history`.
 
-A run begins where a session deletes or overwrites a znode, or changes its ACLs. It ends before a pause, and before the session
-writes one of the run's znodes again. So after a right `set` and a wrong one, the second run finds the right data. If the session
-has turned to another action in between, the run ends there:
+A run may have good work before the mistake, so it also has a last part. A part begins where the session deletes or overwrites a
+znode, or changes its ACLs. The next part begins where it does so to a znode of that part. So after a right `set` and a wrong one,
+the last part finds the right data. If the session has turned to another action in between, the part begins there:
 
-    set /app/b | delete /app/a, delete /app/b, delete /app
+    create /app/c | set /app/b | delete /app/a, delete /app/b, delete /app/c, delete /app
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
-from itertools import groupby, islice
+from functools import reduce
+from itertools import groupby
 from operator import attrgetter
-from typing import NamedTuple
 
 from zkboot.history.znode_events import ZnodeEvent
 
 MAX_PAUSE_SECONDS = 60.0
-
-
-class _Turn(NamedTuple):
-    """Where a run's session has last turned to another action."""
-
-    before: ZnodeEvent
-    first: ZnodeEvent
-    earlier_znode_count: int
+TRANSIENT = "created and deleted"
+NEW_EFFECTS = frozenset({"created", TRANSIENT})  # those on a znode that the run has not found
 
 
 @dataclass(slots=True)
@@ -33,86 +27,107 @@ class Run:
     first: ZnodeEvent
     last: ZnodeEvent
     stretch: int  # the number of gaps in the stream before it; no run crosses a gap
-    actions: dict[str, str] = field(default_factory=dict)  # by path
+    top: str  # the top of the smallest subtree that has all its znodes
+    effects: dict[str, str] = field(default_factory=dict)  # by path: the one action that its changes amount to, or TRANSIENT
+    actions: tuple[str, ...] = ()  # each action that occurs in it
     later_sessions: tuple[int, ...] = ()  # those of a shell loop's further steps
-    turn: _Turn | None = None
-    follows_other_writes: bool = False  # whether its session has made changes that begin no run, such as creations
+    last_part: "Run | None" = None  # only if that is less than the whole run
 
     @property
     def session(self) -> int:
         return self.first.session or 0
 
-    @property
-    def top(self) -> str:
-        """The top of the smallest subtree that has all its znodes."""
-        return find_common_top(self.actions)
+    def extend(self, transaction: Sequence[ZnodeEvent]) -> None:
+        for event in transaction:
+            self.effects[event.path] = _combine(self.effects.get(event.path), event.action)
+            if event.action not in self.actions:
+                self.actions += (event.action,)
+            self.top = _widen_top(self.top, event.path)
+        self.last = transaction[-1]
+
+
+def _combine(effect: str | None, action: str) -> str:
+    if effect in NEW_EFFECTS:
+        return TRANSIENT if action == "deleted" else "created"
+    return action if effect in (None, action) or action == "deleted" else "changed"
+
+
+def _widen_top(top: str, path: str) -> str:
+    while top != "/" and not f"{path}/".startswith(f"{top}/"):
+        top = top.rpartition("/")[0] or "/"
+    return top
 
 
 def find_common_top(paths: Iterable[str]) -> str:
-    remaining = iter(paths)
-    top = next(remaining).rstrip("/")
-    for path in remaining:
-        while not f"{path}/".startswith(f"{top}/"):
-            top = top.rpartition("/")[0]
-    return top or "/"
+    return reduce(_widen_top, paths)
 
 
-def cut_into_runs(
-    events: Iterable[ZnodeEvent], find_stretch: Callable[[int], int], may_begin_run: Callable[[ZnodeEvent], bool]
-) -> Iterator[Run]:
+def _make_run(transaction: Sequence[ZnodeEvent], stretch: int) -> Run:
+    run = Run(transaction[0], transaction[0], stretch, transaction[0].path)
+    run.extend(transaction)
+    return run
+
+
+class _OpenRun:
+    """Follows a run and its last part. It keeps no events in between, because an application may write for days."""
+
+    def __init__(self, transaction: Sequence[ZnodeEvent], stretch: int) -> None:
+        self.whole = _make_run(transaction, stretch)
+        self._part = None if _only_creates(self.whole) else self.whole
+        self._since_turn: Run | None = None  # the end of the part, from where the session has last turned to another action
+        self._awaits_part = self._part is None
+
+    def extend(self, transaction: Sequence[ZnodeEvent]) -> None:
+        if not self.whole.first.command:  # a command of zkboot is one piece
+            self._follow_part(transaction)
+        self.whole.extend(transaction)
+
+    def _follow_part(self, transaction: Sequence[ZnodeEvent]) -> None:
+        part, turn, action = self._part, self._since_turn, transaction[0].action
+        repeated = {part.effects[event.path] for event in transaction if event.path in part.effects} if part else set()
+        is_uniform = all(event.action == action for event in transaction)
+        if turn and repeated and action == turn.first.action != "created" and action not in repeated:
+            self._part, self._since_turn = turn, None
+        elif repeated or self._awaits_part:
+            following = _make_run(transaction, self.whole.stretch)
+            self._since_turn, self._awaits_part = None, _only_creates(following)
+            if not self._awaits_part:
+                self._part = following
+                return
+        elif part and action != part.last.action and is_uniform:
+            self._since_turn = _make_run(transaction, part.stretch)
+        elif turn and is_uniform:
+            turn.extend(transaction)
+        else:
+            self._since_turn = None
+        if self._part and self._part is not self.whole:
+            self._part.extend(transaction)
+
+    def close(self) -> Run:
+        if self._part is not self.whole and not self.whole.first.command:
+            self.whole.last_part = self._part
+        return self.whole
+
+
+def _only_creates(run: Run) -> bool:
+    return NEW_EFFECTS.issuperset(run.effects.values())
+
+
+def cut_into_runs(events: Iterable[ZnodeEvent], find_stretch: Callable[[int], int]) -> Iterator[Run]:
     """Yield the runs of the clients' requests among the `events`, each as soon as it has ended."""
-    open_runs: dict[int | None, Run] = {}
-    other_writers = set()
+    open_runs: dict[int | None, _OpenRun] = {}
     for zxid, group in groupby((event for event in events if event.is_request), attrgetter("zxid")):
         transaction = list(group)
         first, stretch = transaction[0], find_stretch(zxid)
         run = open_runs.get(first.session)
-        if run and (run.stretch != stretch or (_is_after_pause(run, first) and not first.command)):
-            yield open_runs.pop(first.session)
-        elif run and not first.command and (repeated := {run.actions.get(event.path) for event in transaction} - {None}):
-            turn = run.turn
-            if turn and first.action == turn.first.action != "created" and first.action not in repeated:
-                yield _take_run_before_turn(run, turn)
-            else:
-                yield open_runs.pop(first.session)
-        if run := open_runs.get(first.session):
-            _extend(run, transaction)
+        if run and run.whole.stretch == stretch and (first.command or not _is_after_pause(run.whole, first)):
+            run.extend(transaction)
             continue
-        actions = _add_actions({}, transaction)
-        if any((event.command or actions[event.path] != "created") and may_begin_run(event) for event in transaction):
-            open_runs[first.session] = Run(
-                first, transaction[-1], stretch, actions, follows_other_writes=first.session in other_writers
-            )
-        else:
-            other_writers.add(first.session)
-    yield from open_runs.values()
+        if run:
+            yield run.close()
+        open_runs[first.session] = _OpenRun(transaction, stretch)
+    yield from (run.close() for run in open_runs.values())
 
 
 def _is_after_pause(run: Run, event: ZnodeEvent) -> bool:
     return abs(event.timestamp - run.last.timestamp) > MAX_PAUSE_SECONDS
-
-
-def _extend(run: Run, transaction: Sequence[ZnodeEvent]) -> None:
-    first = transaction[0]
-    if any(event.action != first.action for event in transaction):
-        run.turn = None
-    elif first.action != run.last.action:
-        run.turn = _Turn(run.last, first, len(run.actions))
-    _add_actions(run.actions, transaction)
-    run.last = transaction[-1]
-
-
-def _take_run_before_turn(run: Run, turn: _Turn) -> Run:
-    """Return the part of a run before its turn. The run goes on with the rest."""
-    actions = iter(run.actions.items())
-    earlier = Run(run.first, turn.before, run.stretch, dict(islice(actions, turn.earlier_znode_count)))
-    run.first, run.actions, run.turn = turn.first, dict(actions), None
-    return earlier
-
-
-def _add_actions(actions: dict[str, str], transaction: Iterable[ZnodeEvent]) -> dict[str, str]:
-    """One transaction, or one command of zkboot, may write a znode twice. A znode that it has created had no former version."""
-    for event in transaction:
-        if event.path not in actions or "created" not in (actions[event.path], event.action):
-            actions[event.path] = event.action
-    return actions

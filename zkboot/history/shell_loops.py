@@ -12,6 +12,7 @@ that follow each other closely, and that go through at least three names below o
 
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from itertools import pairwise
 from math import inf
 from statistics import median
@@ -28,8 +29,7 @@ MAX_EXPIRY_SECONDS = 120.0
 def may_be_step(run: Run, lives: SessionLives) -> bool:
     opened_at = lives.get_life(run.session).opened_at
     is_new_session = opened_at is not None and run.first.timestamp - opened_at <= MAX_STEP_SECONDS
-    has_one_action = not run.follows_other_writes and set(run.actions.values()) == {run.first.action}
-    return is_new_session and has_one_action and not run.first.command
+    return is_new_session and len(run.actions) == 1 and not run.last_part and not run.first.command
 
 
 def join_loops(steps: Sequence[Run], lives: SessionLives) -> Iterator[Run]:
@@ -45,9 +45,17 @@ def join_loops(steps: Sequence[Run], lives: SessionLives) -> Iterator[Run]:
         elif parts := _split(group, lives):
             pending += parts
         else:
-            actions = {path: action for step in group for path, action in step.actions.items()}
-            last = max((step.last for step in group), key=lambda event: event.zxid)
-            yield Run(group[0].first, last, group[0].stretch, actions, tuple(step.session for step in group[1:]))
+            yield _join(group)
+
+
+def _join(steps: Sequence[Run]) -> Run:
+    return replace(
+        steps[0],
+        last=max((step.last for step in steps), key=lambda event: event.zxid),
+        top=find_common_top(step.top for step in steps),
+        effects={path: effect for step in steps for path, effect in step.effects.items()},
+        later_sessions=tuple(step.session for step in steps[1:]),
+    )
 
 
 def _split(steps: list[Run], lives: SessionLives) -> list[list[Run]] | None:
@@ -87,15 +95,14 @@ def _split_off_lasting_sessions(steps: list[Run], lives: SessionLives) -> list[l
 
 def _split_by_name(steps: list[Run]) -> list[list[Run]]:
     """Split off the steps that span the others' subtree. Divide the rest by their names below its top, if these are too few."""
-    tops = [step.top for step in steps]
-    top = find_common_top(tops)
+    top = find_common_top(step.top for step in steps)
     by_name: dict[str, list[Run]] = defaultdict(list)
     spanning = []
-    for step, own_top in zip(steps, tops, strict=True):
-        if own_top == top and len(step.actions) > 1:
+    for step in steps:
+        if step.top == top and len(step.effects) > 1:
             spanning.append([step])
         else:
-            by_name[own_top.removeprefix(top).lstrip("/").partition("/")[0]].append(step)
+            by_name[step.top.removeprefix(top).lstrip("/").partition("/")[0]].append(step)
     if spanning:
         return [*spanning, sorted((step for part in by_name.values() for step in part), key=lambda step: step.first.zxid)]
     deletes_top = "" in by_name and steps[0].first.action == "deleted"  # a recursive delete, with a session for each znode
@@ -104,18 +111,18 @@ def _split_by_name(steps: list[Run]) -> list[list[Run]]:
 
 def _split_at_repetitions(steps: list[Run]) -> list[list[Run]]:
     """A loop writes each znode once. A second loop writes all znodes again, and a periodic job writes a few of them often."""
-    write_counts = Counter(path for step in steps for path in step.actions)
+    write_counts = Counter(path for step in steps for path in step.effects)
     usual_count = median(write_counts.values())
     periodic: list[list[Run]] = []
     loops: list[list[Run]] = [[]]
     written: set[str] = set()
     for step in steps:
-        if any(write_counts[path] > usual_count + 1 for path in step.actions):
+        if any(write_counts[path] > usual_count + 1 for path in step.effects):
             periodic.append([step])
             continue
-        if not written.isdisjoint(step.actions):
+        if not written.isdisjoint(step.effects):
             loops.append([])
             written.clear()
         loops[-1].append(step)
-        written.update(step.actions)
+        written.update(step.effects)
     return periodic + loops

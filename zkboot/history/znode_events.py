@@ -40,14 +40,14 @@ class ZnodeEvent(NamedTuple):
 
 def make_events(
     header: TransactionHeader, changes: Sequence[ZnodeChange], command: str | None
-) -> Iterator[tuple[ZnodeEvent, bool]]:
-    """Yield the events of a transaction, each with whether it creates an ephemeral znode."""
+) -> Iterator[tuple[ZnodeEvent, int]]:
+    """Yield the events of a transaction, each with the owner of the ephemeral znode that it creates, or else 0."""
     cause = _name_cause(header)
     for change in _without_counting_children(changes) if header.kind == MULTI else changes:
         size = len(change.data) if change.is_create or change.kind in SET_DATA_TYPES else None
         action, path = name_action(change), change.path or "/"
         event = ZnodeEvent(header.zxid, header.time_ms / 1000, action, path, header.session, size, cause, command)
-        yield event, change.kind in (CREATE, CREATE2) and bool(change.owner)
+        yield event, change.owner if change.kind in (CREATE, CREATE2) else 0
 
 
 def infer_events_from_stat(path: str, znode: Znode) -> list[ZnodeEvent]:

@@ -77,13 +77,20 @@ RECURSIVE_DELETES = {
 def test_the_first_row_begins_with_the_first_deletion(history: History, story: str, below: bool) -> None:
     logged, sessions = RECURSIVE_DELETES[story]
     text = history(*logged, below=below)
-    commands = re.findall(r"--before (\w+) --session (\S+)", text)
+    commands = re.findall(r"To take that back: .* --before (\w+) --session (\S+)", text)
     assert [session for _, session in commands] == sessions and int(commands[0][0], 16) == BACKED_UP + 1 + logged.index(FIRST)
     assert ("zkboot restore" in text.splitlines()[-1]) is (len(sessions) == 1) and "--below" not in text
 
 
 def test_without_below_only_the_deletions_of_descendants_are_rows(history: History) -> None:
     assert history(*by(3, jute.set_data("/shop/b", b"new")), *STEPS).count("--session") == 1
+
+
+def test_without_below_a_row_counts_what_its_command_takes_back_below_the_znode(history: History) -> None:
+    own, earlier, between, later = (jute.set_data(f"/shop{name}", b"new") for name in ("", "/a", "/b", "/c"))
+    text = history(earlier, own, between, *by(3, later), own, later)
+    assert re.findall(r"session 0x\w \(.*\) (.*), within", text) == ["overwrote 2 znodes in /shop"]
+    assert re.findall(r"--before (\w+) --session 0x7 --until 0x100000009", text) == ["0x100000006", "0x100000009"]
 
 
 def test_a_znode_that_has_expired_gets_the_restore_of_its_subtree(history: History) -> None:
@@ -127,9 +134,14 @@ def test_a_znode_in_the_place_of_an_ephemeral_one_is_restored(history: History) 
     assert text.endswith("zkboot restore --path /shop/lock --before 0x100000008 --session 0x7 --until 0x100000008")
 
 
-@pytest.mark.parametrize("change", [jute.set_data("/shop/new", b"new"), delete("/shop/new")], ids=["changed", "deleted"])
-def test_nothing_is_offered_from_before_the_transaction_that_created_the_znode(history: History, change: Transaction) -> None:
-    assert "--before" not in history(jute.multi(create("/shop/new"), change), below=True)
+def test_nothing_is_offered_for_a_znode_that_one_transaction_has_created_and_deleted(history: History) -> None:
+    assert "--before" not in history(jute.multi(create("/shop/new"), delete("/shop/new")), below=True)
+
+
+def test_no_version_is_offered_from_before_the_transaction_that_created_the_znode(history: History) -> None:
+    text = history(jute.multi(create("/shop/new"), jute.set_data("/shop/new", b"new")), below=True)
+    (offer,) = (line for line in text.splitlines() if "--before" in line)
+    assert "this deletes it" in offer
 
 
 def test_the_version_before_the_first_write_of_a_new_leader_is_offered(history: History) -> None:

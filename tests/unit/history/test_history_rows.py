@@ -2,6 +2,7 @@
 
 import json
 import re
+import tracemalloc
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from unittest.mock import create_autospec
@@ -15,8 +16,10 @@ from tests.unit import jute
 from tests.unit.jute import Transaction, close_session, create, delete, open_session
 from zkboot.cli.history_output import format_history, format_history_json
 from zkboot.history.reader import ZnodeHistory, read_znode_history
+from zkboot.history.session_runs import cut_into_runs
 from zkboot.history.session_selection import parse_selection
-from zkboot.stream import segments
+from zkboot.history.znode_events import ZnodeEvent
+from zkboot.stream import search, segments
 from zkboot.stream.point_in_time import LATEST, RestorePoint
 from zkboot.stream.replay import Stream
 from zkboot.zookeeper.file_formats.transactions import DELETE, DELETE_CONTAINER, SET_ACL, SET_DATA
@@ -27,6 +30,7 @@ BACKED_UP = [create("/topics"), *map(create, CHILDREN), create("/topics/idle")]
 APPLICATION, SCRIPT = 3, 7
 SECOND = [jute.error_transaction()]  # each transaction takes a second
 HOUR = SECOND * 3600
+DELETING = "Only if what it created should not exist, this deletes it"
 Change = Callable[[str], Transaction]
 
 
@@ -85,13 +89,12 @@ def read_lines(folder: Path, logged: Sequence[Transaction], below: bool = True, 
 
 
 def list_taken_back(lines: Sequence[str], logged: Sequence[Transaction]) -> list[list[Transaction]]:
-    """Return, for each printed command, the logged transactions that its flags select."""
+    """Return, for each printed command that does more than delete, the logged transactions that its flags select."""
     # All multis of these tests are selected whole.
     actions = {DELETE: "deleted", SET_DATA: "changed", SET_ACL: "ACLs changed"}
     selected = []
-    for path, before, sessions, until in re.findall(
-        r"--path (\S+) --before (\w+) --session (\S+) --until (\w+)", "\n".join(lines)
-    ):
+    text = "\n".join(line for line in lines if DELETING not in line)
+    for path, before, sessions, until in re.findall(r"--path (\S+) --before (\w+) --session (\S+) --until (\w+)", text):
         selection = parse_selection([sessions], until)
         selected.append(
             [
@@ -186,12 +189,6 @@ def test_a_session_that_the_backup_has_is_at_least_as_old_as_the_backup(tmp_path
 
 
 SEPARATE_ROWS = {
-    "a right set and a wrong one": [[jute.set_data(CHILDREN[0], b"right")], [overwrite(CHILDREN[0])]],
-    "a right set and a deletion": [[overwrite(CHILDREN[2]), overwrite(CHILDREN[1])], list(map(delete, CHILDREN))],
-    "a deletion, a creation and a recursive delete": [
-        [delete("/topics/idle"), create("/topics/z")],
-        list(map(delete, [*CHILDREN, "/topics/z", "/topics"])),
-    ],
     "a person comes back after a while": [[overwrite(CHILDREN[0]), *SECOND * 90], [overwrite(CHILDREN[3])]],
     "two commands": [job(8, overwrite(CHILDREN[0])), job(9, overwrite(CHILDREN[1]))],
     "a loop with a long pause": [[*loop(*each(delete, CHILDREN[:3])), *SECOND * 30], job(200, delete(CHILDREN[3]))],
@@ -218,6 +215,106 @@ def test_the_operator_chooses_between_several_rows(tmp_path: Path, story: str) -
     assert list_taken_back(lines, logged) == expected and asks_to_choose(lines)
 
 
+GOOD_AND_LAST_PARTS = {
+    "a right set and a wrong one": ([jute.set_data(CHILDREN[0], b"right")], [overwrite(CHILDREN[0])]),
+    "a right set and a deletion": ([overwrite(CHILDREN[2]), overwrite(CHILDREN[1])], list(map(delete, CHILDREN))),
+    "a deletion, a creation and a recursive delete": (
+        [delete("/topics/idle"), create("/topics/z")],
+        list(map(delete, [*CHILDREN, "/topics/z", "/topics"])),
+    ),
+    "a creation and a deletion": ([create("/topics/new")], list(map(delete, CHILDREN))),
+    "a replacement and a deletion": ([delete("/topics/idle"), create("/topics/idle")], [delete(CHILDREN[0])]),
+    "two sets and a replacement": (
+        [overwrite("/topics")],
+        [overwrite("/topics"), delete("/topics/idle"), create("/topics/idle")],
+    ),
+}
+
+
+@pytest.mark.parametrize("story", GOOD_AND_LAST_PARTS)
+def test_a_second_command_takes_back_only_the_last_part(tmp_path: Path, story: str) -> None:
+    good, last = GOOD_AND_LAST_PARTS[story]
+    lines = read_lines(tmp_path, good + last)
+    assert list_taken_back(lines, good + last) == [good + last, last]
+    assert lines[-1].startswith("Choose one command") and "zkboot" not in lines[-1]
+
+
+def test_each_command_of_a_row_says_from_when_how_many_znodes_and_what_it_deletes(tmp_path: Path) -> None:
+    logged = [create("/topics/new"), overwrite("/topics/new"), *map(overwrite, CHILDREN), create("/topics/newer")]
+    first = zxid_after([])
+    selection = f"--session 0x7 --until {first + 7:#x} --delete-newer"
+    assert read_lines(tmp_path, logged)[-4:-1] == [
+        "2023-11-14T22:13:28.000Z  session 0x7 (open for over 7.0 s) overwrote 5 znodes and created 2 znodes in /topics,"
+        " within 7.0 s",
+        "  To take all of that back (7 znodes, from 2023-11-14T22:13:28.000Z on), and delete the 2 znodes that it created:"
+        f" zkboot restore --path /topics --before {first:#x} {selection}",
+        "  To take back only its last part (7 znodes, from 2023-11-14T22:13:29.000Z on), and delete the 1 znode that it created:"
+        f" zkboot restore --path /topics --before {first + 1:#x} {selection}",
+    ]
+
+
+@pytest.mark.parametrize(
+    ("logged", "deletes"),
+    [
+        ([overwrite(CHILDREN[0]), create("/topics/new")], True),
+        ([*map(delete, CHILDREN), *map(create, CHILDREN)], False),
+        ([*map(delete, CHILDREN), *map(create, [*CHILDREN, "/topics/new"])], True),
+    ],
+    ids=["an upload", "a removal and an upload", "with a new file"],
+)
+def test_one_command_takes_back_an_upload(tmp_path: Path, logged: list[Transaction], deletes: bool) -> None:
+    last_line = read_lines(tmp_path, logged)[-1]
+    assert list_taken_back([last_line], logged) == [logged]
+    assert last_line.endswith(" --delete-newer") is deletes and ("delete the 1 znode that it created" in last_line) is deletes
+
+
+def test_a_session_that_has_deleted_its_own_znodes_gets_only_the_command_that_brings_them_back(tmp_path: Path) -> None:
+    logged = [create("/topics/new"), create("/topics/new/a"), delete("/topics/new/a"), delete("/topics/new")]
+    lines = read_lines(tmp_path, logged)
+    assert "created and then deleted 2 znodes" in lines[-2] and list_taken_back(lines[-2:], logged) == [logged[2:]]
+
+
+def test_a_row_of_creations_stands_first_and_is_no_choice(tmp_path: Path) -> None:
+    mistake = job(SCRIPT, *map(delete, CHILDREN))
+    logged = [*mistake, *by(APPLICATION, *map(create, CHILDREN))]
+    heading, row, offer, _, last_line = read_lines(tmp_path, logged)[-5:]
+    assert heading == "Who has changed what:" and "created 5 znodes in /topics" in row
+    assert offer.startswith(f"  {DELETING}: ") and offer.endswith(f"--until {zxid_after(logged) - 1:#x} --delete-newer")
+    assert list_taken_back([last_line], logged) == [writes_of(mistake)]
+
+
+@pytest.mark.parametrize("later", [[], [overwrite("/topics/new")]], ids=["created", "created and written"])
+def test_a_command_that_only_deletes_is_never_the_last_line(tmp_path: Path, later: list[Transaction]) -> None:
+    lines = read_lines(tmp_path, [create("/topics/new"), *later])
+    assert sum(DELETING in line for line in lines) == 1 and lines[-1].startswith("Choose") and "zkboot" not in lines[-1]
+
+
+def test_a_loop_of_creations_leaves_out_each_other_writer(tmp_path: Path) -> None:
+    steps = each(create, [f"/topics/new{number}" for number in range(4)])
+    steps.insert(2, [overwrite(CHILDREN[0])])
+    (offer,) = (line for line in read_lines(tmp_path, loop(*steps)) if DELETING in line)
+    assert " --session 0x64-0x65,0x67-0x68 --until " in offer
+
+
+@pytest.mark.parametrize("expires_later", [True, False])
+def test_a_command_has_the_path_of_a_container_that_its_row_has_emptied(tmp_path: Path, expires_later: bool) -> None:
+    expiries = by(0, *(delete(path)._replace(kind=DELETE_CONTAINER) for path in ("/topics/t0/box", "/topics/t0")))
+    made = by(APPLICATION, create("/topics/t0/box"), create("/topics/t0/box/a"))
+    earlier = [*made[:1], *expiries, *by(APPLICATION, create("/topics/t0")), *made]
+    logged = [*earlier, delete("/topics/t0/box/a"), *expiries * expires_later]
+    *_, row, shown, offer = read_lines(tmp_path, logged)
+    assert row.endswith(" deleted /topics/t0/box/a") and "zkboot show /topics/t0/box/a " in shown
+    assert f"--path {'/topics/t0' if expires_later else '/topics/t0/box/a'} " in offer
+
+
+@pytest.mark.parametrize("change", [overwrite, set_acl])
+def test_a_row_has_what_it_has_written_into_the_ephemeral_znodes_of_others(tmp_path: Path, change: Change) -> None:
+    mistake = list(map(change, ["/topics/first", *CHILDREN, "/topics/last"]))
+    registrations = by(APPLICATION, *(create(f"/topics/{name}", ephemeral=True) for name in ("first", "last")))
+    logged = [*registrations, *by(APPLICATION, change("/topics/last")), *mistake]
+    assert list_taken_back(read_lines(tmp_path, logged)[-1:], logged) == [mistake]
+
+
 @pytest.mark.parametrize(
     ("earlier", "later"), [([open_session(9), *SECOND * 30], []), ([], [open_session(9)])], ids=["old", "lasting"]
 )
@@ -229,11 +326,11 @@ def test_a_session_that_is_older_than_its_write_or_outlasts_it_is_no_step(
     assert list_taken_back(read_lines(tmp_path, logged), logged) == [writes_of(steps), by(9, delete(CHILDREN[3]))]
 
 
-def test_a_loop_leaves_out_a_busy_session_whose_row_is_left_out(tmp_path: Path) -> None:
+def test_a_loop_leaves_out_a_lasting_session_that_has_done_the_same(tmp_path: Path) -> None:
     steps = [job(session, delete(path)) for session, path in zip((100, 102, 103), CHILDREN, strict=False)]
     busy = job(101, delete("/topics/idle"), closes=False)
     logged = [*steps[0], *busy, *steps[1], *steps[2], *SECOND * 90, *by(101, *[overwrite(CHILDREN[4])] * 9)]
-    assert list_taken_back(read_lines(tmp_path, logged), logged)[-1] == [one for step in steps for one in writes_of(step)]
+    assert [one for step in steps for one in writes_of(step)] in list_taken_back(read_lines(tmp_path, logged), logged)
 
 
 TASKS = [f"/topics/t0/task{number}" for number in range(6)]
@@ -265,7 +362,7 @@ def test_a_loop_of_a_thousand_sessions_on_three_servers_fits_a_short_command(tmp
             logged += job(session + 2, delete(CHILDREN[0]), closes=False)
     lines = read_lines(tmp_path, logged)
     rows = lines[lines.index("Who has changed what:") :]
-    assert steps in list_taken_back(rows, logged) and max(map(len, rows)) < 300 and len(rows) < 20
+    assert steps in list_taken_back(rows[-5:], logged) and max(map(len, rows)) < 300
 
 
 def test_busy_applications_leave_the_row_of_a_person_at_the_end(tmp_path: Path) -> None:
@@ -274,15 +371,43 @@ def test_busy_applications_leave_the_row_of_a_person_at_the_end(tmp_path: Path) 
     logged = [*mistake, *sessions, *loop(*each(overwrite, ["/topics/idle"] * 200))]
     lines = read_lines(tmp_path, logged)
     taken_back = list_taken_back(lines, logged)
-    assert taken_back[-1] == writes_of(mistake) and len(taken_back) == 21 * 4 + 1
-    assert sum("left out (46)" in line for line in lines) == 20 * 4 and asks_to_choose(lines)
+    assert taken_back[-1] == writes_of(mistake) and len(taken_back) == 20 * 2 + 200 + 1 and asks_to_choose(lines)
 
 
-def test_a_periodic_job_that_writes_two_znodes_is_a_busy_writer(tmp_path: Path) -> None:
-    mistake = job(SCRIPT, delete(CHILDREN[0]))
-    logged = [*mistake, *loop(*[[overwrite(CHILDREN[1]), overwrite(CHILDREN[2])]] * 100)]
-    taken_back = list_taken_back(read_lines(tmp_path, logged), logged)
-    assert len(taken_back) == 5 and taken_back[-1] == writes_of(mistake)
+BUSY_WRITERS = {
+    "a session with pauses": by(APPLICATION, *[overwrite(CHILDREN[1]), *SECOND * 90] * 6),
+    "a job that writes the same znodes": loop(*[[overwrite(CHILDREN[1]), overwrite(CHILDREN[2])]] * 6),
+    "a job that deletes a task and sets its status": loop(*([delete(task), overwrite("/topics/idle")] for task in TASKS)),
+}
+
+
+@pytest.mark.parametrize("writer", BUSY_WRITERS)
+def test_all_rows_of_a_busy_writer_are_shown_before_that_of_a_person(tmp_path: Path, writer: str) -> None:
+    mistake = job(SCRIPT, overwrite(CHILDREN[3]), overwrite(CHILDREN[4]))
+    logged = [*by(4, *map(create, TASKS)), *mistake, *BUSY_WRITERS[writer]]
+    *busy, last = list_taken_back(read_lines(tmp_path, logged), logged)
+    assert last == writes_of(mistake) and len(busy) == 6
+    assert [one for row in busy for one in row] == writes_of(BUSY_WRITERS[writer])
+
+
+def test_thousands_of_rows_do_not_list_the_bucket_thousands_of_times(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    find_chain = create_autospec(search.find_restore_chain, side_effect=search.find_restore_chain)
+    monkeypatch.setattr(search, "find_restore_chain", find_chain)
+    history = read_history(tmp_path, loop(*each(overwrite, ["/topics/idle"] * 2000)), lost=range(3000, 3001))
+    assert len(history.rows) == 2000 and find_chain.call_count < 50
+
+
+def test_a_session_that_writes_without_a_pause_has_one_row_and_keeps_no_events() -> None:
+    def write(zxid: int) -> ZnodeEvent:
+        return ZnodeEvent(zxid, 30.0 * zxid, "changed", CHILDREN[zxid % 5], APPLICATION, 0)
+
+    tracemalloc.start()
+    try:
+        (run,) = cut_into_runs(map(write, range(10_000)), lambda zxid: 0)
+        assert tracemalloc.get_traced_memory()[1] < 50_000
+    finally:
+        tracemalloc.stop()
+    assert run.last_part and (run.first.zxid, run.last_part.first.zxid, run.last.zxid) == (0, 9995, 9999)
 
 
 def test_jobs_that_delete_their_own_markers_are_no_loop(tmp_path: Path) -> None:
@@ -291,17 +416,17 @@ def test_jobs_that_delete_their_own_markers_are_no_loop(tmp_path: Path) -> None:
     assert by(102, delete(CHILDREN[0])) in list_taken_back(read_lines(tmp_path, logged), logged)
 
 
-def test_the_largest_row_of_a_busy_session_is_shown(tmp_path: Path) -> None:
-    mistake = list(map(delete, CHILDREN))
-    logged = [*mistake, *SECOND * 90, *[overwrite("/topics/idle")] * 10]
-    assert mistake in list_taken_back(read_lines(tmp_path, logged), logged)
-
-
 @pytest.mark.parametrize(("skipped", "is_cut"), [(2, True), (0, False)])
 def test_a_row_says_that_since_may_hide_its_beginning(tmp_path: Path, skipped: int, is_cut: bool) -> None:
     zxid = zxid_after([]) + skipped
     lines = read_lines(tmp_path, list(map(delete, CHILDREN)), since=RestorePoint(hex(zxid), zxid=zxid))
     assert ("It may have begun earlier" in lines[-2]) is is_cut and f"--before {zxid:#x} " in lines[-1]
+
+
+def test_a_row_says_that_since_may_hide_its_creations(tmp_path: Path) -> None:
+    zxid = zxid_after([]) + 1
+    lines = read_lines(tmp_path, [create("/topics/new"), *map(overwrite, CHILDREN)], since=RestorePoint(hex(zxid), zxid=zxid))
+    assert "It may have begun earlier" in lines[-2]
 
 
 def test_no_row_crosses_a_gap(tmp_path: Path) -> None:
@@ -333,11 +458,10 @@ def test_a_command_names_only_the_subtree_of_its_row(tmp_path: Path) -> None:
     "later",
     [
         by(APPLICATION, create("/topics/lock", ephemeral=True), delete("/topics/lock")),
-        by(APPLICATION, create("/topics/new")),
         by(APPLICATION, create("/zkboot"), overwrite("/zkboot")),
         by(0, delete("/topics/idle")._replace(kind=DELETE_CONTAINER)),
     ],
-    ids=["a lock", "a new znode", "zkboot's own znode", "an expired container"],
+    ids=["a lock", "zkboot's own znode", "an expired container"],
 )
 def test_a_change_that_no_command_takes_back_is_no_row(tmp_path: Path, later: list[Transaction]) -> None:
     mistake = list(map(delete, CHILDREN))
