@@ -70,7 +70,7 @@ class Reader:
     def _checked(self, command: str) -> str:
         """Type the command for the last time, and read what it shows."""
         if command.startswith("zkboot history"):  # the deletion needs some seconds to reach the bucket
-            flags = re.compile(r"--before (0x\w+) --session (0x\w+)")
+            flags = re.compile(r"To take that back: .* --before (0x\w+) --session (0x\w+)")
             hint = self.terminal.region.wait_until(lambda: flags.search(self.terminal.type(command)), "a hint")
             self.own |= {ZXID: hint[1], SESSION: hint[2]}
             return ""

@@ -36,7 +36,8 @@ def test_a_sample_keeps_every_rule() -> None:
     } <= counts.keys()
     assert {"prunes", "moves", "lossless restores", "failed drills", "ambiguous times", "later numbers"} <= counts.keys()
     assert {"rows of loops", "only rows", "conflicts", "undone restores", "mistakes in gaps"} <= counts.keys()
-    assert counts["undone mistakes"] > max(len(SAMPLE), 5 * (counts["typed undos"] + counts["hidden rows"]))
+    assert {"rows of creations", "last parts", "chosen last parts"} <= counts.keys()
+    assert counts["undone mistakes"] > max(len(SAMPLE), 5 * counts["typed undos"])
 
 
 @pytest.mark.parametrize("seed", (100, 291, 684, 2544, 5252, 5746, 5761, 6097, 7648, 7767, 9548))

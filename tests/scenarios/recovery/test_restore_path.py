@@ -126,7 +126,7 @@ def test_the_printed_commands_take_a_restore_back(zk: Group) -> None:
 
         told = wait_for_history("/tables/dropped", "by zkboot restore, deleted /tables/dropped")
         assert told.splitlines()[-1].startswith("Choose the row")
-        (command,) = re.findall("To take that back: .*", told)
+        (command,) = re.findall("To take .*back.*: .*", told)
         restored = type_last_command(command)
         assert session.get("/tables/dropped")[0] == b"old"
         type_last_command(restored)

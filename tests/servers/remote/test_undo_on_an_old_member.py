@@ -25,7 +25,7 @@ def test_an_old_member_is_named_with_the_next_step(tmp_path: Path, monkeypatch: 
         with ensemble.client(zk.leader().address, 30) as client:
             client.create("/limits", b"right")
             client.set("/limits", b"wrong")
-            row = re.compile("zkboot (restore .*--session.*)")
+            row = re.compile("To take .*: zkboot (restore .*--session.*)")
             command = zk.wait_until(lambda: row.search(laptop.run_zkboot_cli("history", "/limits").out), "the stream has it")[1]
             refused = laptop.run_zkboot_cli(*shlex.split(command), "--confirm", "orders", cluster="")
             assert refused.code == 2 and "Do not just leave a flag out" in refused.err and "upgrade the members" in refused.err

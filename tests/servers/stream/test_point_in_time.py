@@ -163,7 +163,7 @@ def test_the_changes_of_one_transaction_keep_their_order(kept: Kept) -> None:
 def test_the_hint_after_a_recursive_delete_leads_to_the_whole_subtree(kept: Kept, below: bool) -> None:
     history = reader.read_znode_history(make_repository(kept.bucket), IDENTITY.cluster_id, "/tree", below)
     text = history_output.format_history(history, below)
-    (before,) = re.findall(r"deleted 4 znodes in /tree.*\n.*zkboot restore --path /tree --before (\w+)", text)
+    (before,) = re.findall(r"only its last part \(4 znodes, .*zkboot restore --path /tree --before (\w+)", text)
     found = search.find_restore_chain(
         make_repository(kept.bucket), restore_point_parser.parse_restore_point(before), IDENTITY.cluster_id
     )

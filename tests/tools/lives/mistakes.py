@@ -15,13 +15,14 @@ from tests.tools.lives.life import Answer, Life
 from tests.tools.lives.oracle import require
 from tests.tools.lives.rows import Change, Row
 from tests.tools.lives.stores import HOUR, MINUTE
-from tests.tools.lives.tree import DELETES, Op, Request, State, Tree, Write, is_in_subtree, list_children
+from tests.tools.lives.tree import DELETES, Op, Request, State, Tree, Write, is_in_subtree, list_children, parent_of
 
 CONFIRM = f"--confirm {CLUSTER_NAME}"
 SERVER_IDS = (1, 2, 200)  # the sessions of server 200 have negative ids in the logs
 EXPIRY_SECONDS = 30
 MAX_LOOP_PAUSE_SECONDS = 10
 MIN_LOOP_STEPS = 3
+OPS_OF_MISTAKES = (*[[Op.DELETE]] * 3, [Op.SET_DATA], [Op.SET_ACL], list(rows.VERBS), [Op.SET_DATA, Op.CREATE])
 UNDO_PATTERN = re.compile("to undo this, run `zkboot (.*)`")
 
 
@@ -35,7 +36,7 @@ class Mistake:
         self._applications = applications
         self._expiries: dict[int, float] = {}  # by session
         self._folder = random.choice((TENANTS, TENANTS, TENANTS, PARENT, PARENT, QUEUE))
-        self._ops = random.choice(([Op.DELETE], [Op.DELETE], [Op.DELETE], [Op.SET_DATA], [Op.SET_ACL], list(rows.VERBS)))
+        self._ops = random.choice(OPS_OF_MISTAKES)
         self._uses_multis = random.random() < 0.3
         self._closes = random.random() < 0.5  # `zkCli.sh` leaves its session to expire
         self.attempts: list[list[Change]] = []
@@ -92,8 +93,9 @@ class Mistake:
     def _write_rightly(self, session: int, op: Op, victim: str) -> None:
         """Make a right write of the znode that the first wrong write will hit."""
         tree = self._cluster.state.tree
-        if victim in tree and tree[victim].kind != "ephemeral" and not (op is Op.DELETE and list_children(tree, victim)):
-            self._applications.commit(session, draw_write(self._random, Op.SET_DATA if op is Op.DELETE else op, victim))
+        hits_other_znode = op is Op.CREATE or (op is Op.DELETE and list_children(tree, victim))
+        if victim in tree and tree[victim].kind != "ephemeral" and not hits_other_znode:
+            self._applications.commit(session, draw_write(self._random, op if op is Op.SET_ACL else Op.SET_DATA, victim))
             self._life.counts["right writes before wrong ones"] += 1
 
     def _damage(self, session: int, op: Op, victim: str) -> list[State]:
@@ -102,6 +104,9 @@ class Mistake:
         writes = [draw_write(self._random, op, victim)] if victim in cluster.state.tree else []
         if op is Op.DELETE:
             writes = [request.writes[0] for request in delete_recursively(cluster.state, session, victim)]
+        elif writes and op is Op.CREATE:  # an upload has a new file, which some clients create empty and then write
+            new = draw_write(self._random, op, f"{victim}/file{cluster.state.zxid:x}")
+            writes = self._random.choice(([new], [Write(op, new.path), new._replace(op=Op.SET_DATA)]))
         if writes and self._uses_multis and op is not Op.SET_ACL:
             cluster.commit(Request(session, Op.MULTI, writes))
             return [cluster.state]
@@ -111,7 +116,7 @@ class Mistake:
                 self._applications.work(self._random.choice((0, 0, 1)))
             if _is_possible(cluster.state.tree, write):
                 cluster.clock.sleep(0.01)
-                cluster.commit(Request(session, op, [write]))
+                cluster.commit(Request(session, write.op, [write]))
                 states.append(cluster.state)
         return states
 
@@ -133,6 +138,8 @@ class Mistake:
 
 
 def _is_possible(tree: Tree, write: Write) -> bool:
+    if write.op is Op.CREATE:
+        return parent_of(write.path) in tree
     return write.path in tree and not (write.op is Op.DELETE and list_children(tree, write.path))
 
 
@@ -176,24 +183,39 @@ def _choose_rows(life: Life, answer: Answer, attempts: Sequence[list[Change]], a
     """Return the mistake's rows, oldest first. If `history` need not have exact rows, the operator types the commands."""
     end = life.cluster.state
     wrong = [change for attempt in attempts for change in attempt]
-    chosen = [row for row in rows.read_rows(life, answer, end) if any(change in wrong for change in row.changes)]
+    printed = rows.read_rows(life, answer, end)
+    whole = [change for row in printed if not row.is_last_part for change in row.changes]
+    require(len(set(whole)) == len(whole), "wrong row", "two rows have the same change")
+    hidden = set(wrong).difference(*(row.changes for row in printed))
+    require(not hidden or rows.TRANSIENT in answer.text, "wrong row", "no row has the whole mistake")
+    chosen = _choose_commands([row for row in printed if any(change in wrong for change in row.changes)], wrong)
     selected = [change for row in chosen for change in row.changes]
-    require(len(set(selected)) == len(selected), "wrong row", "two rows have the same change")
-    is_complete = set(wrong) <= set(selected)
-    require(is_complete or "are left out" in answer.text, "wrong row", "no row has the whole mistake")
     for row in chosen:
         if good := [change for change in row.changes if change not in wrong]:
             is_guess = all(state.session in applications.job_sessions for state, _ in good) and _looks_like_loop(row)
-            require(is_guess, "wrong row", f"{row.command} also takes back {good[0].write.path}")
-    if not is_complete or len(selected) > len(wrong):
-        life.counts["typed undos" if is_complete else "hidden rows"] += 1
+            has_other_part = any(other is not row and other.words == row.words for other in printed)
+            require(is_guess or has_other_part, "wrong row", f"{row.command} also takes back {good[0].write.path}")
+    if set(selected) != set(wrong):
+        life.counts["typed undos"] += 1
         return [_type_row(attempt, end) for attempt in attempts]
     for attempt in attempts:
         own = [row for row in chosen if any(change in attempt for change in row.changes)]
         require(sum(len(row.changes) for row in own) == len(attempt), "wrong row", "a row has two attempts")
         require(len(own) == 1 or not _is_one_piece(attempt, end, applications), "wrong row", f"one attempt has {len(own)} rows")
     life.counts["rows of loops"] += sum("shell loop" in row.words for row in chosen)
+    life.counts["chosen last parts"] += sum(row.is_last_part for row in chosen)
     return sorted(chosen, key=lambda row: row.changes[0].state.zxid)
+
+
+def _choose_commands(commands: Sequence[Row], wrong: Sequence[Change]) -> list[Row]:
+    """Return one command of each row: that for its last part, if the part has all the row's wrong changes."""
+    chosen: list[Row] = []
+    for row in commands:
+        if not (row.is_last_part and chosen and row.changes[0] in chosen[-1].changes):
+            chosen.append(row)
+        elif all(change in row.changes for change in chosen[-1].changes if change in wrong):
+            chosen[-1] = row
+    return chosen
 
 
 def _looks_like_loop(row: Row) -> bool:
@@ -203,14 +225,16 @@ def _looks_like_loop(row: Row) -> bool:
 
 
 def _is_one_piece(attempt: Sequence[Change], end: State, applications: Applications) -> bool:
-    """Whether nothing excuses several rows: no pause, no repeated znode, and in a loop nothing but like steps on siblings."""
+    """Whether nothing excuses several rows: no pause, and in a loop nothing but like steps on siblings."""
     times = [state.time_ms / 1000 for state, _ in attempt]
     paths = {write.path for _, write in attempt}
-    if any(later - earlier > MAX_LOOP_PAUSE_SECONDS for earlier, later in pairwise(times)) or len(paths) < len(attempt):
+    if any(later - earlier > MAX_LOOP_PAUSE_SECONDS for earlier, later in pairwise(times)):
         return False
     sessions = {state.session for state, _ in attempt}
     if len(sessions) == 1:
         return True
+    if len(paths) < len(attempt):
+        return False
     tenants = {path.split("/")[3] for path in paths if path.startswith(f"{TENANTS}/")}
     is_regular = len({write.op for _, write in attempt}) == 1 and all(path.startswith(f"{TENANTS}/") for path in paths)
     return is_regular and len(sessions) == len(tenants) >= MIN_LOOP_STEPS and not applications.job_sessions
@@ -219,7 +243,8 @@ def _is_one_piece(attempt: Sequence[Change], end: State, applications: Applicati
 def _type_row(attempt: Sequence[Change], end: State) -> Row:
     sessions = ",".join(dict.fromkeys(hex(state.unsigned_session) for state, _ in attempt))
     first, last = attempt[0].state, attempt[-1].state
-    return rows.make_row(f"restore --path {PARENT} --before {first} --session {sessions} --until {last}", end)
+    deletion = " --delete-newer" * any(write.op is Op.CREATE for _, write in attempt)
+    return rows.make_row(f"restore --path {PARENT} --before {first} --session {sessions} --until {last}{deletion}", end)
 
 
 def _run_beside_gap(life: Life, random: Random, row: Row) -> None:
@@ -284,13 +309,10 @@ def _judge_tree(end: State, chosen: list[Row], applications: Applications) -> No
         for path in applications.deleted_paths & alone.keys()
         if deletions[path] > (2 if alone[path].data else 1)
     }
-    # An expired container that an application has created again stays empty, if it lies above the path of a row. If the mistake
-    # has written that container too, no version is the only right one.
+    # If the mistake has written a container that has expired since, no version is the only right one.
     damaged = {write.path for row in chosen for _, write in row.changes}
-    for path in {write.path for write in writes if write.op is Op.DELETE_CONTAINER} & alone.keys() & tree.keys():
-        is_above_row = not tree[path].data and any(row.path.startswith(f"{path}/") for row in chosen)
-        if is_above_row or path in damaged:
-            undecided[path] = alone[path]
+    for path in {write.path for write in writes if write.op is Op.DELETE_CONTAINER} & alone.keys() & tree.keys() & damaged:
+        undecided[path] = alone[path]
     differences = rows.list_differences(_select_lasting(tree | undecided, alone), _select_lasting(alone, alone))
     require(not differences, "wrong undo", f"without the mistake, {differences} would be otherwise")
     if QUEUE in tree and applications.drawn_numbers:

@@ -19,7 +19,7 @@ from tests.tools.lives import ensemble
 from tests.tools.lives.life import Life
 from tests.tools.lives.oracle import Backup, require
 from tests.tools.lives.tree import pack_snapshot
-from zkboot import cli, model, parallel, restore, upkeep
+from zkboot import cli, history, model, parallel, restore, subtree, upkeep
 from zkboot.aws import backup_locations, scaling_history
 from zkboot.backup import manifest as manifests
 from zkboot.backup import progress
@@ -88,7 +88,7 @@ def connect_zkboot(life: Life) -> Iterator[None]:
 @cache
 def _import_commands() -> None:
     """Import what commands import on demand. A module that is imported during a life would keep the stand-ins for good."""
-    for package in (cli, restore, upkeep):
+    for package in (cli, history, restore, subtree, upkeep):
         for module in walk_packages(package.__path__, f"{package.__name__}."):
             import_module(module.name)
 
