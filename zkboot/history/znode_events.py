@@ -43,7 +43,9 @@ def make_events(
 ) -> Iterator[tuple[ZnodeEvent, int]]:
     """Yield the events of a transaction, each with the owner of the ephemeral znode that it creates, or else 0."""
     cause = _name_cause(header)
-    for change in _without_counting_children(changes) if header.kind == MULTI else changes:
+    if header.kind == MULTI:
+        changes = _without_counting_children(_fold_versions_into_creations(changes) if command == "restore" else changes)
+    for change in changes:
         size = len(change.data) if change.is_create or change.kind in SET_DATA_TYPES else None
         action, path = name_action(change), change.path or "/"
         event = ZnodeEvent(header.zxid, header.time_ms / 1000, action, path, header.session, size, cause, command)
@@ -79,3 +81,14 @@ def _without_counting_children(changes: Sequence[ZnodeChange]) -> Sequence[Znode
     transient = {change.path for change in changes if change.is_create} & {change.path for change in changes if change.is_delete}
     counting = set(filter(COUNTING_CHILD_PATTERN.search, transient))
     return [change for change in changes if change.path not in counting]
+
+
+def _fold_versions_into_creations(changes: Sequence[ZnodeChange]) -> list[ZnodeChange]:
+    """A restore writes a znode that it creates again and again, until the znode has its former version."""
+    folded: list[ZnodeChange] = []
+    for change in changes:
+        if folded and folded[-1].is_create and folded[-1].path == change.path and change.kind in SET_DATA_TYPES:
+            folded[-1] = folded[-1]._replace(data=change.data)
+        else:
+            folded.append(change)
+    return folded

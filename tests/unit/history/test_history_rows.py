@@ -495,6 +495,12 @@ def test_a_second_person_is_not_offered_the_undo_of_the_rescue(tmp_path: Path, b
         assert json.loads(format_history_json(history).splitlines()[-1])["command"] == "restore"
 
 
+def test_the_writes_that_give_a_restored_znode_its_version_are_one_creation(tmp_path: Path) -> None:
+    creation = jute.multi(create("/topics/a"), *[jute.set_data("/topics/a", b"")] * 9, overwrite("/topics/a"))
+    (event,) = read_history(tmp_path, job(9, mark("restoring"), creation), path="/topics/a").events
+    assert (event.action, event.size) == ("created", len(b"wrong"))
+
+
 @pytest.mark.parametrize("marking", [mark("deleting"), create("/zkboot/deleting-100000002")], ids=["mark", "former marker"])
 def test_the_deletions_of_zkboot_delete_are_named(tmp_path: Path, marking: Transaction) -> None:
     lines = read_lines(tmp_path, job(9, marking, *map(delete, CHILDREN)))
