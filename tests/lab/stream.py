@@ -11,16 +11,19 @@ from tests.lab.servers import IDENTITY
 from zkboot.backup import file_selection, tarball
 from zkboot.backup import manifest as manifests
 from zkboot.backup.backup_location import BackupLocation
+from zkboot.backup.catalogue import Catalogue, catalogue_from_listing
 from zkboot.backup.manifest import MANIFEST_SUFFIX, TARBALL_SUFFIX, VERIFIED_SUFFIX, Manifest
 from zkboot.backup.repository import BackupRepository
-from zkboot.backup.store import ObjectListing, Upload
+from zkboot.backup.store import ObjectListing, ObjectStore, Upload
 from zkboot.errors import DamagedData, UnreadableObject
 from zkboot.model import ClusterIdentity
 from zkboot.restore.node_backups import NodeBackups
 from zkboot.settings.keys import Settings
 from zkboot.stream import fork_markers, segments
 from zkboot.stream.buckets import BackupBuckets
+from zkboot.stream.point_in_time import RestoreChain
 from zkboot.zookeeper.file_formats import data_files, txnlog
+from zkboot.zookeeper.file_formats.data_files import LogEntry
 
 BACKUPS_PREFIX, STREAMS_PREFIX = "backups/test/", "streams/test/"
 MAX_ENTRY_BYTES = 2 << 20
@@ -136,3 +139,12 @@ def upload_segments(
 def require_no_fork_marker(key: str, body: bytes) -> None:
     """For a bucket in a world in which no volume comes back from a snapshot, so that each such marker is a false alarm."""
     assert f"/{fork_markers.MARKER_FOLDER}" not in key, f"a generation is marked as forked: {body.decode()}"
+
+
+def read_catalogue(store: ObjectStore, prefix: str) -> Catalogue:
+    return catalogue_from_listing(store.list(prefix), prefix)
+
+
+def read_chain_records(chain: RestoreChain) -> Iterator[LogEntry]:
+    """Yield the transactions after the chain's backup."""
+    return chain.stream.read_records(chain.spans)

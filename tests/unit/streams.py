@@ -4,9 +4,8 @@ import random
 import struct
 from typing import NamedTuple
 
-from tests.lab.stream import BACKUPS_PREFIX, STREAMS_PREFIX, MemoryBucket
+from tests.lab.stream import BACKUPS_PREFIX, STREAMS_PREFIX, MemoryBucket, read_catalogue
 from tests.unit.backups import make_manifest
-from zkboot.backup import catalogue
 from zkboot.backup import manifest as manifests
 from zkboot.backup.manifest import MANIFEST_SUFFIX, TARBALL_SUFFIX, VERIFIED_SUFFIX, TarballFile
 from zkboot.model import ClusterIdentity
@@ -135,7 +134,7 @@ def cluster_with_two_backups() -> tuple[Cluster, str, str]:
         cluster.back_up()
     cluster.write(5)
     cluster.ship()
-    first, second = (entry.name for entry in catalogue.read_catalogue(cluster.bucket, BACKUPS_PREFIX).entries)
+    first, second = (entry.name for entry in read_catalogue(cluster.bucket, BACKUPS_PREFIX).entries)
     for name in (first, second):
         cluster.bucket.put(f"{BACKUPS_PREFIX}{name}{VERIFIED_SUFFIX}", b"")
     return cluster, first, second

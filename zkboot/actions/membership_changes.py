@@ -19,13 +19,12 @@ from zkboot.actions.state_writes import (
     require_record_unchanged,
 )
 from zkboot.errors import AccessDenied, NoSession, StaleState, UnknownFact
-from zkboot.model import Action, ClusterIdentity, Configuration, DiskState, Mode, ReplacementRequest
+from zkboot.model import Action, ClusterIdentity, Configuration, DiskState, Mode, ReplacementRequest, majority_of
 from zkboot.policy.canary_choice import node_is_superseded
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.joining import must_quarantine_before_join
 from zkboot.policy.start_configuration import address_of_server, seed_only_configuration, with_self_as_observer
 from zkboot.policy.terminating import quorum_survives_termination
-from zkboot.policy.terms import majority_of
 from zkboot.policy.trust import mark_damaged_if_foreign_disk
 from zkboot.steps import step
 

@@ -88,11 +88,6 @@ class Catalogue(NamedTuple):
         raise UsageError(f"there is no backup {name}{latest_hint}", "zkboot backups lists them")
 
 
-def read_catalogue(store: ObjectStore, prefix: str) -> Catalogue:
-    """List the backups that the store has now under a prefix. Raises UnknownFact."""
-    return catalogue_from_listing(store.list(prefix), prefix)
-
-
 def catalogue_from_listing(listing: ObjectListing, prefix: str) -> Catalogue:
     """Return the backups in a listing, with their markers. Objects without a manifest are no backup."""
     modified = {key.removeprefix(prefix): modified_at for key, modified_at in listing.objects.items()}

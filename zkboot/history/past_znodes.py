@@ -10,7 +10,7 @@ from zkboot.backup.gzip_stream import FAST_ZLIB
 from zkboot.backup.manifest import Manifest, is_backup_name
 from zkboot.backup.repository import IMPORT_MODE, BackupRepository
 from zkboot.errors import DamagedData
-from zkboot.stream import point_in_time, reach, replay
+from zkboot.stream import point_in_time, reach, segment_reader
 from zkboot.zookeeper.file_formats import data_files, log_blocks
 from zkboot.zookeeper.file_formats.znode_tree import Subtree, SubtreeDepth, Znode
 
@@ -59,7 +59,7 @@ def read_subtree_at(
 ) -> Subtree:
     """Return the subtree at the chain's end, ready for later transactions. Raises DamagedData, UnknownFact."""
     tree = read_subtree_from_backup(repository, chain.manifest, path, depth, branch, watch)
-    with replay.advise_earlier_point():
+    with segment_reader.advise_earlier_point():
         for block in watch(chain.stream.read_blocks(chain.spans)):
             for record in block.find_records_containing(tree.relevant_byte_patterns):
                 tree.apply_transaction(record, "the stream")

@@ -13,9 +13,10 @@ from typing import NamedTuple, TypeVar
 from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import BackupRepository, BackupWithManifest
 from zkboot.errors import UnreadableObject, ZkbootError
-from zkboot.stream import cutoff_search, reach, replay, search
+from zkboot.stream import cutoff_search, reach, replay, search, segment_reader
 from zkboot.stream.point_in_time import LATEST, RestoreChain, RestorePoint, describe_gap
-from zkboot.stream.replay import Span, Stream
+from zkboot.stream.replay import Stream
+from zkboot.stream.segment_reader import Span
 from zkboot.stream.segments import Position
 
 T = TypeVar("T")
@@ -113,7 +114,7 @@ def read_around_damage(repository: BackupRepository, read: Callable[[BackupRepos
     while True:
         try:
             return read(repository)
-        except replay.DamagedStream as damage:
+        except segment_reader.DamagedStream as damage:
             if repository.unmarked_damaged_keys.issuperset(damage.keys):
                 raise
             repository = copy(repository)

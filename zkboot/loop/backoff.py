@@ -6,12 +6,11 @@ from functools import partial
 from zkboot.loop.cycle import IDLE_ACTIONS, CycleResult
 from zkboot.loop.report_reading import instances_with_changed_reports
 from zkboot.loop.unknown_facts import read_or_unknown
-from zkboot.model import Action, Group, Mode, Observation, Quorum, Report, Unknown
+from zkboot.model import Action, Group, Mode, Observation, Quorum, Report, Unknown, majority_of
 from zkboot.node_protocols import ServerStats
 from zkboot.policy import majority_lost
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.table import AwaitedEvent, row_numbers_awaiting
-from zkboot.policy.terms import majority_of
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
 from zkboot.world import World

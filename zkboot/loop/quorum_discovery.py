@@ -17,9 +17,9 @@ from zkboot.model import (
     Mode,
     Quorum,
     Unknown,
+    majority_of,
 )
 from zkboot.node_protocols import ConfigurationAndIdentity, ServerStats
-from zkboot.policy.terms import majority_of
 from zkboot.policy.trust import leader_has_outdated_configuration, leader_is_of_our_generation
 from zkboot.world import World
 from zkboot.zookeeper.config.zoo_cfg import FOUR_LETTER_WHITELIST_LINE

@@ -12,8 +12,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from typing import NamedTuple
 
-from zkboot.model import MAX_SERVER_ID, Configuration, Mode, Server
-from zkboot.policy.terms import majority_of
+from zkboot.model import MAX_SERVER_ID, Configuration, Mode, Server, majority_of
 
 WILDCARD_ADDRESSES = ("0.0.0.0", "::", "0:0:0:0:0:0:0:0")
 LOOPBACK_ADDRESSES = ("127.0.0.1", "127.0.1.1", "::1", "0:0:0:0:0:0:0:1")  # Debian gives the machine's own name 127.0.1.1

@@ -7,11 +7,11 @@ the next leader. Each voter therefore probes the ports of all other members, and
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
-from zkboot.model import Action, Decision, ReasonCode, Server, Unknown
+from zkboot.model import Action, Decision, ReasonCode, Server, Unknown, failure_tolerance
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.restarting_members import find_servers_to_keep_in_dns
 from zkboot.policy.row_helpers import condition_has_lasted, make_decision
-from zkboot.policy.terms import CONDITION_WAITING, failure_tolerance
+from zkboot.policy.terms import CONDITION_WAITING
 
 CLOSED_PORTS_ADVICE = "see docs/troubleshooting.md#members-cannot-connect"
 SILENT_VOTERS_ADVICE = "see docs/troubleshooting.md#the-voters-do-not-report"

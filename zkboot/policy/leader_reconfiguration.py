@@ -1,12 +1,11 @@
 """The leader's part of the row `member_serving`: at most one reconfiguration in each cycle."""
 
-from zkboot.model import Action, Decision, Quorum, Reconfiguration, Role, Server
+from zkboot.model import Action, Decision, Quorum, Reconfiguration, Role, Server, failure_tolerance, majority_of
 from zkboot.policy import connectivity
 from zkboot.policy.canary_choice import is_canary
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.row_helpers import as_voters, make_decision, termination_reason
 from zkboot.policy.server_health import find_quorum_critical_zone, find_spare_to_balance_zones, group_is_stable
-from zkboot.policy.terms import failure_tolerance, majority_of
 
 
 def describe_delayed_termination(view: ClusterView) -> str:

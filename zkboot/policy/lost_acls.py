@@ -10,12 +10,11 @@ every serving member has answered, none has another ACL, and one of these holds:
 
 from collections.abc import Collection
 
-from zkboot.model import Action, Decision, DiskState, Unknown
+from zkboot.model import Action, Decision, DiskState, Unknown, majority_of
 from zkboot.model.acls import UNREADABLE_ACL, LostAcls, ServedAcl
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.common_rules import convert_to_wait, with_warning
 from zkboot.policy.member import is_waiting_in_launch_hook
-from zkboot.policy.terms import majority_of
 from zkboot.text import escape_unprintable
 
 MAX_QUOTED_PATH_CHARACTERS = 60

@@ -13,11 +13,12 @@ from zkboot.model import (
     ReportedState,
     TlsStage,
     Unknown,
+    majority_of,
 )
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.ranking import DataCopy, sort_newest_first
 from zkboot.policy.row_helpers import ADVICE_ON_MISSING_REPORT
-from zkboot.policy.terms import election_rank, majority_of
+from zkboot.policy.terms import election_rank
 from zkboot.zxids import epoch_of
 
 

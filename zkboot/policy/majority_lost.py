@@ -17,6 +17,7 @@ from zkboot.model import (
     ReportedState,
     Server,
     Unknown,
+    majority_of,
 )
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.data_loss import backup_is_lossless, data_is_lossless, generation_may_have_writes
@@ -26,7 +27,7 @@ from zkboot.policy.row_helpers import (
     make_decision,
     termination_reason,
 )
-from zkboot.policy.terms import majority_of, restore_due_condition_name
+from zkboot.policy.terms import restore_due_condition_name
 
 MAX_STREAM_LAG_SECONDS = 4.0  # a bucket may lack the writes of this time although its stream works
 S3_CLOCK_SKEW_SECONDS = 2.0  # S3 may date an object this much later than the listing that shows it

@@ -1,6 +1,6 @@
 """The decisions of a node that is a member of a serving quorum."""
 
-from zkboot.model import Action, ClusterRecord, Decision, DiskState, GenerationState, Role, Unknown
+from zkboot.model import Action, ClusterRecord, Decision, DiskState, GenerationState, Role, Unknown, majority_of
 from zkboot.policy import canary, connectivity
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.joining import describe_unknown_join_fact
@@ -23,7 +23,7 @@ from zkboot.policy.row_helpers import (
     wait_for_adoption,
 )
 from zkboot.policy.terminating import leave_ensemble, plan_own_removal
-from zkboot.policy.terms import CONDITION_WAITING, majority_of
+from zkboot.policy.terms import CONDITION_WAITING
 
 
 def rewrite_missing_record(view: ClusterView) -> Decision:

@@ -4,9 +4,9 @@ ZooKeeper writes a proposal to each voter's disk. After a power cut or a lost le
 majority of the proposed voters too, and these may be gone for good. The functions here say when a proposal no longer counts.
 """
 
-from zkboot.model import Configuration, Decision, Mode, ReportedState, Server, Unknown
+from zkboot.model import Configuration, Decision, Mode, ReportedState, Server, Unknown, majority_of
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.policy.terms import CONDITION_NO_QUORUM_SEEN, majorities_intersect, majority_of
+from zkboot.policy.terms import CONDITION_NO_QUORUM_SEEN, majorities_intersect
 from zkboot.zxids import epoch_of
 
 

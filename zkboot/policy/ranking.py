@@ -3,8 +3,8 @@
 from collections.abc import Callable, Container, Iterable, Sequence
 from typing import NamedTuple
 
-from zkboot.model import ClusterIdentity, ClusterRecord, Configuration, DiskData, QuarantineEntry, Report, Server
-from zkboot.policy.terms import election_rank, majority_of
+from zkboot.model import ClusterIdentity, ClusterRecord, Configuration, DiskData, QuarantineEntry, Report, Server, majority_of
+from zkboot.policy.terms import election_rank
 
 DataRank = tuple[int, int]  # epoch and zxid: the higher, the newer
 

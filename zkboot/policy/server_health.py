@@ -6,13 +6,25 @@ The module also says when the voters are badly spread over the availability zone
 from collections import Counter
 from collections.abc import Mapping
 
-from zkboot.model import Action, Decision, DiskState, GenerationState, Mode, ProbeResult, Quorum, Server, ServerHealth, Symptom
+from zkboot.model import (
+    Action,
+    Decision,
+    DiskState,
+    GenerationState,
+    Mode,
+    ProbeResult,
+    Quorum,
+    Server,
+    ServerHealth,
+    Symptom,
+    majority_of,
+)
 from zkboot.policy.canary_choice import node_is_superseded
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.conflicts import describe_identity_conflict, has_operator_intent
 from zkboot.policy.connectivity import find_broken_links
 from zkboot.policy.row_helpers import condition_has_lasted, make_decision, make_halt_decision, server_is_loading_data
-from zkboot.policy.terms import CONDITION_ONLY_FAILING_MEMBER, CONDITION_SERVER_STUCK, CONDITION_TREE_DIVERGED, majority_of
+from zkboot.policy.terms import CONDITION_ONLY_FAILING_MEMBER, CONDITION_SERVER_STUCK, CONDITION_TREE_DIVERGED
 
 START_ATTEMPTS_BEFORE_REPLACEMENT = 3
 # The limit is for the whole cluster: a fault that all members share must not get them all replaced.

@@ -3,9 +3,9 @@
 from typing import Protocol
 
 from zkboot.errors import StaleState
-from zkboot.model import ClusterRecord, Configuration, Decision, Role, Server, Unknown
+from zkboot.model import ClusterRecord, Configuration, Decision, Role, Server, Unknown, majority_of
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.policy.terms import election_rank, majority_of
+from zkboot.policy.terms import election_rank
 from zkboot.zxids import make_zxid
 
 

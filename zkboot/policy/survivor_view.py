@@ -17,10 +17,11 @@ from zkboot.model import (
     ReportedState,
     Role,
     Server,
+    majority_of,
 )
 from zkboot.policy.node_view import NodeView
 from zkboot.policy.ranking import DataCopy, ReseedCandidate, candidates_in_quarantine, candidates_on_disk, sort_newest_first
-from zkboot.policy.terms import SOURCE_ADOPTED, majority_lost_condition_name, majority_of
+from zkboot.policy.terms import SOURCE_ADOPTED, majority_lost_condition_name
 
 
 class SurvivorView(NodeView):

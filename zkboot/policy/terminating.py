@@ -1,6 +1,6 @@
 """The decisions of an instance that Auto Scaling is terminating."""
 
-from zkboot.model import Action, Decision, DiskState, GenerationState, Reconfiguration, Role, Server, Unknown
+from zkboot.model import Action, Decision, DiskState, GenerationState, Reconfiguration, Role, Server, Unknown, majority_of
 from zkboot.policy.canary_choice import stays_for_canary
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.leader_reconfiguration import decide_next_reconfiguration, find_due_reconfiguration
@@ -11,7 +11,7 @@ from zkboot.policy.row_helpers import (
     make_decision,
     termination_reason,
 )
-from zkboot.policy.terms import CONDITION_LEFT_ENSEMBLE, CONDITION_NO_QUORUM, CONDITION_WAITING, majority_of
+from zkboot.policy.terms import CONDITION_LEFT_ENSEMBLE, CONDITION_NO_QUORUM, CONDITION_WAITING
 
 
 def termination_may_continue(view: ClusterView) -> bool:

@@ -1,11 +1,6 @@
-"""The basic terms of the policy: the names of timed conditions, the arithmetic of majorities, and server ids.
+"""The basic terms of the policy: the names of timed conditions, the sizes of ensembles, and server ids."""
 
-`majority_of` and `failure_tolerance` come from the model, because the quick check needs them and must not load the policy.
-"""
-
-from zkboot.model import ClusterRecord, Configuration, DiskData, Group, Instance, Server
-from zkboot.model import failure_tolerance as failure_tolerance  # noqa: PLC0414
-from zkboot.model import majority_of as majority_of  # noqa: PLC0414
+from zkboot.model import ClusterRecord, Configuration, DiskData, Group, Instance, Server, majority_of
 
 # The names of the timed conditions. The node state stores since when each has held.
 CONDITION_NO_QUORUM = "no quorum"

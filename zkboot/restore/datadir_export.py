@@ -14,7 +14,7 @@ from zkboot.backup.verify import LogCallback
 from zkboot.errors import UsageError, ZkbootError
 from zkboot.restore.file_writer import DataFileWriter, TargetFolders
 from zkboot.settings.sizing import MIB
-from zkboot.stream import replay, search
+from zkboot.stream import search, segment_reader
 from zkboot.stream.point_in_time import LATEST, RestorePoint
 from zkboot.text import format_duration
 from zkboot.zookeeper.data import acl_repair, orphan_repair
@@ -54,7 +54,7 @@ def export_datadir(
         if files.list_folder(folder):
             raise UsageError(f"{folder} is not empty: nothing was done", "name a new folder")
         try:
-            with DataFileWriter(TargetFolders(staging, staging)) as writer, replay.advise_earlier_point():
+            with DataFileWriter(TargetFolders(staging, staging)) as writer, segment_reader.advise_earlier_point():
                 with repository.advise_on_damage(manifest.name):
                     snapshot = writer.extract_backup(manifest, repository.read_tarball(manifest.name), "unpacking")
                 writer.write_blocks_as_logs(

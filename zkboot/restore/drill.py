@@ -26,7 +26,7 @@ from zkboot.settings.loading import Settings
 from zkboot.steps import step
 from zkboot.stream import search
 from zkboot.stream.point_in_time import LATEST, RestoreChain
-from zkboot.stream.replay import DamagedStream
+from zkboot.stream.segment_reader import DamagedStream
 from zkboot.text import escape_unprintable, format_duration
 from zkboot.zookeeper.data import acl_repair, startup_digest_check
 from zkboot.zookeeper.data.session_reset import EPOCHS_PER_GENERATION

@@ -22,8 +22,8 @@ from zkboot.stream.buckets import BackupBuckets
 from zkboot.stream.committed_log import CommittedLogReader
 from zkboot.stream.lineage_markers import LineageMarker
 from zkboot.stream.point_in_time import LATEST, RestoreChain
-from zkboot.stream.replay import DamagedStream
 from zkboot.stream.search import NoBackupBeforeRestorePoint
+from zkboot.stream.segment_reader import DamagedStream
 from zkboot.stream.segment_store import RepositoryBucket
 from zkboot.text import format_duration
 from zkboot.zookeeper.data.session_reset import EPOCHS_PER_GENERATION

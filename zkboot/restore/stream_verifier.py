@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from zkboot.stream import reach
 from zkboot.stream.point_in_time import RestoreChain
-from zkboot.stream.replay import DamagedStream
+from zkboot.stream.segment_reader import DamagedStream
 from zkboot.zookeeper.file_formats.log_blocks import PAYLOAD_OFFSET, SESSION_AND_TYPE_STRUCT
 from zkboot.zookeeper.file_formats.transactions import CREATE_TYPES, MULTI
 

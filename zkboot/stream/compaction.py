@@ -14,9 +14,9 @@ from zkboot.backup.retention import DAY_SECONDS
 from zkboot.backup.store import ObjectListing
 from zkboot.model import ClusterIdentity
 from zkboot.steps import step
-from zkboot.stream import replay, segments
+from zkboot.stream import replay, segment_reader, segments
 from zkboot.stream.listing import DAMAGED_MARKER_SUFFIX
-from zkboot.stream.replay import Span
+from zkboot.stream.segment_reader import Span
 from zkboot.stream.segments import MERGED_SERVER_ID, Position, Segment
 from zkboot.zookeeper.file_formats import data_files
 from zkboot.zxids import epoch_of
@@ -152,7 +152,7 @@ def _read_merged_batches(
                 after_zxid = last_zxid
                 size = 0
                 payloads = []
-    except replay.DamagedStream as damage:
+    except segment_reader.DamagedStream as damage:
         log(f"WARNING: {damage}")
         damage.mark_segments_damaged(repository)
     if payloads:

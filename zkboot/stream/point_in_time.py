@@ -3,14 +3,13 @@
 `search.find_restore_chain` turns the first into the second.
 """
 
-from collections.abc import Iterator
 from typing import NamedTuple
 
 from zkboot.backup.catalogue import BackupEntry
 from zkboot.backup.manifest import Manifest
 from zkboot.backup.restore_source import RestoreSource
-from zkboot.stream.replay import Span, Stream
-from zkboot.zookeeper.file_formats import data_files
+from zkboot.stream.replay import Stream
+from zkboot.stream.segment_reader import Span
 
 
 class RestorePoint(NamedTuple):
@@ -67,11 +66,6 @@ class RestoreChain(NamedTuple):
         """Return the `Source` by which the cluster record names this chain."""
         adopter_id = "" if self.cluster_id == self.manifest.cluster_id else self.cluster_id
         return RestoreSource(prefix, self.manifest.name, self.last_zxid if self.spans else None, adopter_id)
-
-
-def read_chain_records(chain: RestoreChain) -> Iterator[data_files.LogEntry]:
-    """Yield the transactions after the backup, in order. Raises DamagedData where some are missing or damaged, UnknownFact."""
-    return chain.stream.read_records(chain.spans)
 
 
 def describe_gap(after_zxid: int, last_zxid: int) -> str:

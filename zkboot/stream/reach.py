@@ -16,7 +16,8 @@ from zkboot.backup.repository import BackupRepository, BackupWithManifest
 from zkboot.errors import UnknownFact, UnreadableObject
 from zkboot.stream import lineage_markers, replay, segments
 from zkboot.stream.point_in_time import RestoreChain, RestorePoint
-from zkboot.stream.replay import Span, Stream
+from zkboot.stream.replay import Stream
+from zkboot.stream.segment_reader import Span
 from zkboot.stream.segments import Position
 
 

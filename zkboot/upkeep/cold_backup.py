@@ -7,8 +7,7 @@ from zkboot import files
 from zkboot.backup.verify import LogCallback
 from zkboot.errors import UnknownFact
 from zkboot.loop.lock import hold_node_lock
-from zkboot.model import Quorum, Role
-from zkboot.policy.terms import majority_of
+from zkboot.model import Quorum, Role, majority_of
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
 from zkboot.upkeep.node_facts import NodeFacts

@@ -29,8 +29,7 @@ from operator import attrgetter
 
 from tests.lab.sim.engine import Scheduler
 from tests.lab.sim.files import Files, Transaction, UnsyncedRename
-from zkboot.model import ClusterIdentity, Configuration, Mode, Reconfiguration, Role
-from zkboot.policy.terms import majority_of
+from zkboot.model import ClusterIdentity, Configuration, Mode, Reconfiguration, Role, majority_of
 
 EPOCH_BITS = 32
 UNSYNCED_RENAME_SECONDS = 5.0  # seconds after which ext4 has written a rename that was never synced

@@ -23,7 +23,8 @@ from zkboot.policy import start_configuration
 from zkboot.policy.terms import CONDITION_NO_QUORUM
 from zkboot.restore import node_backups
 from zkboot.settings.loading import Settings
-from zkboot.stream.replay import Span, Stream
+from zkboot.stream.replay import Stream
+from zkboot.stream.segment_reader import Span
 from zkboot.world import World
 
 MAX_SCHEDULES = 3_000

@@ -8,8 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from tests.lab.sim.files import REWOUND, Files, client_writes
-from zkboot.model import ClusterIdentity, ClusterRecord, GenerationState
-from zkboot.policy.terms import majority_of
+from zkboot.model import ClusterIdentity, ClusterRecord, GenerationState, majority_of
 from zkboot.record import store as records
 
 if TYPE_CHECKING:

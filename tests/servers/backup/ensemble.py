@@ -10,6 +10,7 @@ from kazoo.client import KazooClient
 
 from tests.lab.aws import BUCKET, CLUSTER, AwsNode
 from tests.lab.servers import IDENTITY, PASSWORD, TIMEOUT_SECONDS, Machine
+from tests.lab.stream import read_catalogue
 from zkboot.aws import backup_locations
 from zkboot.aws.backup_bucket import S3BackupStore
 from zkboot.aws.s3_store import S3Store
@@ -64,7 +65,7 @@ class BackupNode:
         )
 
     def listed(self) -> catalogue.Catalogue:
-        return catalogue.read_catalogue(self.store, PREFIX)
+        return read_catalogue(self.store, PREFIX)
 
     def newest(self) -> Manifest:
         """Return the manifest of the newest backup."""

@@ -12,11 +12,12 @@ import pytest
 from tests.lab.aws import AwsNode, open_aws_node
 from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET
 from tests.lab.servers import Machine, open_machines
+from tests.lab.stream import read_catalogue
 from tests.servers.backup.ensemble import PREFIX, BackupNode, client, write_identity_znode
 from zkboot import steps
 from zkboot.aws import credentials
 from zkboot.aws.backup_bucket import S3BackupStore
-from zkboot.backup import age_file, catalogue
+from zkboot.backup import age_file
 from zkboot.backup import manifest as manifests
 from zkboot.backup.manifest import MANIFEST_SUFFIX, TARBALL_SUFFIX, VERIFIED_SUFFIX, backup_name_at
 from zkboot.errors import UnknownFact
@@ -291,4 +292,4 @@ def test_copies_that_cannot_be_listed_are_said(place: BackupNode) -> None:
     place.scheduled()
     assert any("The config profile (none) could not be found" in said for said in place.said)
     with pytest.raises(UnknownFact):
-        assert place.second and catalogue.read_catalogue(place.second, PREFIX)
+        assert place.second and read_catalogue(place.second, PREFIX)

@@ -10,10 +10,9 @@ import pytest
 from tests.lab import faults
 from tests.lab.aws import BUCKET, CLUSTER, AwsNode
 from tests.lab.iam import ADMIN_KEY, ADMIN_SECRET
-from tests.lab.stream import make_repository
+from tests.lab.stream import make_repository, read_catalogue
 from zkboot.aws import backup_bucket as aws_backups
 from zkboot.aws.backup_bucket import S3BackupStore
-from zkboot.backup import catalogue
 from zkboot.backup import manifest as manifests
 from zkboot.backup.manifest import DRILLED_SUFFIX, MANIFEST_SUFFIX, TARBALL_SUFFIX, VERIFIED_SUFFIX, Manifest, TarballFile
 from zkboot.backup.repository import BackupRepository
@@ -88,7 +87,7 @@ class Shelf:
         return {entry["Key"].removeprefix(PREFIX) for entry in listed}
 
     def names(self) -> list[str]:
-        return [entry.name for entry in catalogue.read_catalogue(self.store, PREFIX).entries]
+        return [entry.name for entry in read_catalogue(self.store, PREFIX).entries]
 
     def prune(self) -> None:
         tasks.run_manual_prune(
@@ -283,7 +282,7 @@ def test_a_locked_bucket_takes_backups_and_hides_them_when_they_are_deleted(
     prune.execute_prune_plan(
         BackupRepository.from_settings(store, shelf.settings), shelf.settings, planned, lambda: None, shelf.said.append
     )
-    assert [entry.name for entry in catalogue.read_catalogue(store, PREFIX).entries] == names[1:]
+    assert [entry.name for entry in read_catalogue(store, PREFIX).entries] == names[1:]
     kept = shelf.admin.list_object_versions(Bucket=bucket, Prefix=PREFIX + names[0])["Versions"]
     assert len(kept) == 3
 

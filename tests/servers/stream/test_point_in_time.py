@@ -34,7 +34,7 @@ from zkboot.restore import datadir_export, file_writer, seed_files
 from zkboot.settings.keys import Backup
 from zkboot.settings.loading import Settings
 from zkboot.stream import point_in_time, search, segments
-from zkboot.stream.replay import DamagedStream
+from zkboot.stream.segment_reader import DamagedStream
 from zkboot.zookeeper.data import folder_contents
 from zkboot.zookeeper.file_formats.znode_tree import SubtreeDepth, Znode
 

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from tests.lab.sample_cycle import RECORD
-from tests.lab.stream import make_repository
+from tests.lab.stream import make_repository, read_catalogue
 from tests.unit.backups import make_manifest
 from zkboot.backup import age_file, catalogue
 from zkboot.backup.manifest import (
@@ -191,7 +191,7 @@ def test_a_drill_of_an_import_does_not_stand_for_ones_own(settings: Settings) ->
 def test_what_the_other_region_copied_later_hides_no_lacking_copy() -> None:
     def listed(*held: tuple[str, str]) -> catalogue.Catalogue:
         shelf: Any = Shelf(held)
-        return catalogue.read_catalogue(shelf, PREFIX)
+        return read_catalogue(shelf, PREFIX)
 
     assert [entry.name for entry in backup_copies.find_uncopied_backups(listed(*BOTH[:2]), listed(BOTH[0], BOTH[2]))] == [EU]
     assert [entry.name for entry in backup_copies.find_uncopied_backups(listed(*BOTH[:2]), listed(BOTH[2]))] == [EU], (

@@ -10,7 +10,13 @@ from unittest.mock import Mock
 
 import pytest
 
-from tests.lab.stream import BACKUPS_PREFIX, STREAMS_PREFIX, make_node_backups, make_repository
+from tests.lab.stream import (
+    BACKUPS_PREFIX,
+    STREAMS_PREFIX,
+    make_node_backups,
+    make_repository,
+    read_chain_records,
+)
 from tests.unit.streams import SETTINGS, Cluster
 from zkboot.backup.manifest import CURRENT_SUFFIX, MANIFEST_SUFFIX, VERIFIED_SUFFIX, backup_name_at
 from zkboot.cli import backup_commands, cluster_move
@@ -21,7 +27,7 @@ from zkboot.restore import node_backups, source_selection
 from zkboot.restore.plans import RestoreRequest
 from zkboot.settings.keys import Node, Settings
 from zkboot.stream import search
-from zkboot.stream.point_in_time import LATEST, RestorePoint, read_chain_records
+from zkboot.stream.point_in_time import LATEST, RestorePoint
 from zkboot.upkeep import backup_listing, inventory, prune
 
 EPOCH = 1 << 32

@@ -15,7 +15,8 @@ from zkboot.backup.retention import DAY_SECONDS
 from zkboot.backup.store import ObjectListing
 from zkboot.model import ClusterIdentity
 from zkboot.stream import compaction, segments
-from zkboot.stream.replay import Span, Stream
+from zkboot.stream.replay import Stream
+from zkboot.stream.segment_reader import Span
 from zkboot.stream.segments import Segment
 
 NOW = 1_795_000_000.0
@@ -115,7 +116,9 @@ def test_a_reader_finds_everything_although_its_segments_are_merged_meanwhile() 
     compaction.merge_small_segments(make_repository(bucket), "c", lambda: None, lambda text: None)
     assert not set(before) & set(listed()), "all were merged"
     assert [record.zxid for record in for_all.read_records([Span(E1, E1 + 40)])] == list(range(E1 + 1, E1 + 41))
-    assert [record.zxid for record in for_one.read_segment(before[1])] == list(range(E1 + 11, E1 + 21))
+    assert [record.zxid for block in for_one.read_segment_blocks(before[1]) for record in block.iter_records()] == list(
+        range(E1 + 11, E1 + 21)
+    )
     assert instant is not None and for_instant.read_timestamp(E1 + 15) == instant
 
 

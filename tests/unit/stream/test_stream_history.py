@@ -4,7 +4,14 @@ import time
 
 import pytest
 
-from tests.lab.stream import BACKUPS_PREFIX, STREAMS_PREFIX, make_node_backups, make_repository
+from tests.lab.stream import (
+    BACKUPS_PREFIX,
+    STREAMS_PREFIX,
+    make_node_backups,
+    make_repository,
+    read_catalogue,
+    read_chain_records,
+)
 from tests.unit.streams import SETTINGS, START_TIME, Cluster, TimedTransaction, cluster_with_two_backups
 from zkboot.backup import catalogue, retention
 from zkboot.backup import manifest as manifests
@@ -32,7 +39,7 @@ def life(seed: int) -> Cluster:
 def found_at(cluster: Cluster, point: point_in_time.RestorePoint) -> tuple[list[int], str]:
     """The zxids of the history up to that moment, from the backup on, and the gap."""
     found = search.find_restore_chain(make_repository(cluster.bucket), point, "c")
-    zxids = [found.manifest.last, *(record.zxid for record in point_in_time.read_chain_records(found))]
+    zxids = [found.manifest.last, *(record.zxid for record in read_chain_records(found))]
     assert zxids[-1] == found.last_zxid
     return zxids, found.gap_reason
 
@@ -120,7 +127,7 @@ def test_a_stream_without_its_backup_leaves_the_newest_backup_alone() -> None:
     cluster = Cluster(3)
     cluster.write(5)
     cluster.back_up()
-    (first,) = catalogue.read_catalogue(cluster.bucket, BACKUPS_PREFIX).entries
+    (first,) = read_catalogue(cluster.bucket, BACKUPS_PREFIX).entries
     cluster.write(20)
     cluster.back_up()
     cluster.ship()
@@ -131,7 +138,7 @@ def test_a_stream_without_its_backup_leaves_the_newest_backup_alone() -> None:
     cluster.bucket.delete(f"{BACKUPS_PREFIX}{first.name}{MANIFEST_SUFFIX}")
     with pytest.raises(search.NoBackupBeforeRestorePoint, match="no backup is left from which the stream"):
         search.find_restore_chain(make_repository(cluster.bucket), point_in_time.LATEST, "c")
-    (second,) = catalogue.read_catalogue(cluster.bucket, BACKUPS_PREFIX).entries
+    (second,) = read_catalogue(cluster.bucket, BACKUPS_PREFIX).entries
     cluster.bucket.put(f"{BACKUPS_PREFIX}{second.name}{VERIFIED_SUFFIX}", b"")
     newest = make_node_backups(cluster.bucket, SETTINGS).find_newest_restorable("c")
     assert newest and newest.name == second.name and not newest.streamed
@@ -191,7 +198,7 @@ def test_a_backup_that_differed_replaces_nothing_and_its_copy_and_successor_are_
     cluster, first, second = cluster_with_two_backups()
     bucket, copy = cluster.bucket, cluster_with_two_backups()[0].bucket
     bucket.put(f"{BACKUPS_PREFIX}{second}{DIFFERS_SUFFIX}", b"")
-    listed = catalogue.read_catalogue(bucket, BACKUPS_PREFIX)
+    listed = read_catalogue(bucket, BACKUPS_PREFIX)
     assert first in retention.select_backups_to_keep(listed.entries, retention.RetentionRules(keep_count=1), listed.listed_at)
     both = list(make_repository(bucket).iter_undamaged_backups(listed, "c"))[::-1]
     bucket.delete_all(compaction.find_expired_segment_keys(bucket.list(STREAMS_PREFIX), STREAMS_PREFIX, 0, both, "c"))
@@ -202,7 +209,7 @@ def test_a_backup_that_differed_replaces_nothing_and_its_copy_and_successor_are_
     assert (
         schedule.seconds_drill_overdue(listed, 3600)
         < 0
-        <= schedule.seconds_drill_overdue(catalogue.read_catalogue(bucket, BACKUPS_PREFIX), 3600)
+        <= schedule.seconds_drill_overdue(read_catalogue(bucket, BACKUPS_PREFIX), 3600)
     )
 
 

@@ -4,7 +4,13 @@ import time
 
 import pytest
 
-from tests.lab.stream import BACKUPS_PREFIX, STREAMS_PREFIX, make_node_backups, make_repository
+from tests.lab.stream import (
+    BACKUPS_PREFIX,
+    STREAMS_PREFIX,
+    make_node_backups,
+    make_repository,
+    read_chain_records,
+)
 from tests.unit.backups import make_manifest
 from tests.unit.streams import EMPTY_MANIFEST_FIELDS, SETTINGS, Cluster, TimedTransaction
 from zkboot.backup import manifest as manifests
@@ -52,7 +58,7 @@ class Known(Cluster):
         found = search.find_restore_chain(make_repository(self.bucket), point, "c")
         return found.manifest.cluster_id, [
             found.manifest.last,
-            *(record.zxid for record in point_in_time.read_chain_records(found)),
+            *(record.zxid for record in read_chain_records(found)),
         ]
 
 

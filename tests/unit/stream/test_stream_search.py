@@ -8,7 +8,7 @@ from zkboot.backup.manifest import CURRENT_SUFFIX
 from zkboot.backup.repository import BackupRepository
 from zkboot.history import stream_coverage
 from zkboot.restore.stream_verifier import verify_stream
-from zkboot.stream import compaction, lineage_markers, replay, search, segments
+from zkboot.stream import compaction, lineage_markers, replay, search, segment_reader, segments
 from zkboot.stream.lineage_markers import LineageMarker
 from zkboot.stream.point_in_time import LATEST, RestoreChain, RestorePoint
 from zkboot.zxids import make_zxid
@@ -146,7 +146,7 @@ def test_a_chain_that_is_cut_has_the_age_and_the_generation_of_its_new_end(clust
 
 
 def test_a_marked_segment_at_the_end_of_the_stream_stays_a_gap(cluster: AgedCluster) -> None:
-    replay.DamagedStream("", [cluster.upload(2)]).mark_segments_damaged(cluster.repository)
+    segment_reader.DamagedStream("", [cluster.upload(2)]).mark_segments_damaged(cluster.repository)
     assert cluster.find().gap_reason == "the stream lacks the transactions after 0x100000002, up to 0x100000004"
 
 
@@ -155,8 +155,8 @@ def test_an_intact_segment_is_not_blamed_for_transactions_that_its_generation_ha
     cluster.upload(2)
     cluster.begin_generation(make_zxid(1, 2), parent=1)
     cluster.upload(2)
-    with pytest.raises(replay.DamagedStream) as raised:
-        list(cluster.find().stream.read_records([replay.Span(make_zxid(1, 2), make_zxid(1, 6))]))
+    with pytest.raises(segment_reader.DamagedStream) as raised:
+        list(cluster.find().stream.read_records([segment_reader.Span(make_zxid(1, 2), make_zxid(1, 6))]))
     assert raised.value.keys == (damaged,)
 
 

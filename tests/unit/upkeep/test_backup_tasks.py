@@ -21,7 +21,7 @@ from zkboot.errors import DamagedData, UnknownFact
 from zkboot.model import ClusterIdentity, Mode, ProbeResult, QuarantineEntry
 from zkboot.model.acls import ServedAcl
 from zkboot.stream import segments
-from zkboot.stream.replay import DamagedStream
+from zkboot.stream.segment_reader import DamagedStream
 from zkboot.upkeep import backup_copies, first_backup_request, lease, prune, schedule, tasks
 from zkboot.upkeep.node_facts import data_belongs_to_cluster
 from zkboot.zookeeper.data.quarantine import Quarantine
