@@ -129,7 +129,7 @@ def test_a_member_that_is_no_canary_does_not_leave_the_quorum_to_an_overloaded_v
     server(overloaded).gray = "overloaded"
     leaving.machine.lifecycle = "Terminating:Wait"
     directed.run(120)
-    assert directed.serves(leaving) and "stays until the ensemble can do without it" in leaving.said
+    assert leaving.process() and "stays until the ensemble can do without it" in leaving.said
     server(overloaded).gray = ""
     directed.wait(lambda: leaving.machine.lifecycle != "Terminating:Wait", "it has left", 120)
 
