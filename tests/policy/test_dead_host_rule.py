@@ -49,7 +49,7 @@ DOMAINS = (
     ("Pending:Wait", "InService"),
     ("", "Pending:Wait", "InService"),
     (True, False),
-    ("", "pause", "setting", "moved"),
+    ("", "pause", "setting", "moved", "forked"),
 )
 
 
@@ -86,6 +86,7 @@ def observe_case(case: Case, obstacle_has_lasted: bool = True) -> Observation:
         limits=seen.limits._replace(require_lossless=case.brake == "setting"),
         pause_notice="paused" * (case.brake == "pause"),
         move_notice="moved" * (case.brake == "moved"),
+        is_forked=case.brake == "forked",
         resource_names=ResourceNames("launch", "termination"),
     )
 
@@ -98,7 +99,7 @@ def recovery_is_possible(case: Case) -> bool:
     if voters == {"reports", "survives"}:
         return True  # these two can elect a leader
     data_remains = case.backup == "ahead" or (case.backup == "none" and bool(voters & {"survives", "reports"}))
-    return data_remains and case.brake not in ("setting", "moved")
+    return data_remains and case.brake not in ("setting", "moved", "forked")
 
 
 def test_a_new_instance_goes_into_service_early_exactly_if_that_heals() -> None:

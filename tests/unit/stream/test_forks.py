@@ -2,6 +2,9 @@
 
 from collections.abc import Iterable
 from pathlib import Path
+from threading import Event
+from types import SimpleNamespace
+from typing import Any
 
 import pytest
 
@@ -9,9 +12,12 @@ from tests.lab.stream import STREAMS_PREFIX, MemoryBucket, make_node_backups, ma
 from tests.lab.zk_data import LOG_HEADER, write_snapshot
 from tests.unit.streams import SETTINGS, TimedTransaction, cluster_with_two_backups, pack_transaction
 from zkboot.errors import UnknownFact, ZkbootError
+from zkboot.loop import backup_lookup
 from zkboot.model import ClusterIdentity
+from zkboot.monitoring.notices import DEGRADING_NOTICES, read_notices
+from zkboot.policy import data_loss
 from zkboot.settings.keys import Node
-from zkboot.stream import fork_markers, lineage_markers, log_shipping, search, segments, shutdown_reports
+from zkboot.stream import fork_markers, lineage_markers, log_shipping, search, segments, shutdown_reports, upload_progress
 from zkboot.stream.fork_markers import ForkedStream
 from zkboot.stream.lineage_markers import LineageMarker
 from zkboot.stream.point_in_time import LATEST
@@ -179,3 +185,27 @@ def test_the_shutdown_reports_of_a_forked_generation_prove_no_planned_move() -> 
     bucket.put(f"{STREAMS_PREFIX}c/00000001/last-1.json", b"never read")
     bucket.put(MARKER_KEY, b"")
     assert shutdown_reports.find_lossless_end_zxids(make_repository(bucket), OWN) == []
+
+
+def test_shutdown_reports_of_older_disks_do_not_cut_the_stream_short(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The members came back from snapshots, and were terminated before they served. So there is only one past."""
+    monkeypatch.setattr(data_loss, "lossless_log_ends_to_search", lambda view: [(1, E1 + 12)])
+    monkeypatch.setattr(data_loss, "reported_log_ends_after", lambda view, zxid: [])
+    facts: Any = SimpleNamespace(backups=make_node_backups(cluster_with_two_backups()[0].bucket, SETTINGS), cluster_id="c")
+    best = backup_lookup.find_best_backup(facts, facts, facts)
+    assert best is not None and best.zxid == E1 + 15
+
+
+def test_a_fork_fails_the_status_and_ages_the_stream_until_the_next_generation(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    member = Member(tmp_path, stream_with(writes(E1, 9)), COMMON + writes(E2, 1, LATER))
+    settings = member.settings._replace(node=member.settings.node._replace(run_dir=f"{tmp_path}/run", state_dir=str(tmp_path)))
+    stop = Event()
+    stop.set()
+    for generation, is_forked in ((1, True), (2, False)):
+        status = log_shipping.VoterStatus(OWN._replace(generation=generation), 1, E2 + 1, 0, 1, is_leader=True)
+        monkeypatch.setattr(log_shipping, "query_voter_status", lambda _, status=status: status)
+        log_shipping.ship_until_stopped(settings, [RepositoryBucket(make_repository(member.bucket))], print, stop)
+        assert any(notice in DEGRADING_NOTICES for notice in read_notices(settings)) == is_forked
+        assert (upload_progress.read_seconds_since_upload(settings.node.run_dir) is None) == is_forked
