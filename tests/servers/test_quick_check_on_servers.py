@@ -2,6 +2,7 @@
 
 import json
 import os
+import shutil
 import socket
 import subprocess
 import sys
@@ -212,6 +213,18 @@ def test_a_healthy_node_needs_no_aws_and_no_dear_import(node: Node, tree: dict[s
     assert node.recover()[:2] == (False, "")
     node.stop()
     assert node.recover()[:2] == (False, "")
+
+
+def test_a_deleted_myid_or_open_log_leads_to_a_full_check(node: Node) -> None:
+    assert node.recover()[0]
+    (node.root / "data/myid").unlink()
+    assert not node.recover()[0]
+    (node.root / "data/myid").write_text("1")
+    assert node.recover()[0]
+    (log,) = (node.root / "data/version-2").glob("log.*")
+    shutil.copy(log, log.with_name("log.1"))  # an older log stays
+    log.unlink()
+    assert not node.recover()[0]
 
 
 def test_its_figures_are_one_line_to_the_journal_and_as_light(node: Node, tmp_path: Path) -> None:
