@@ -26,7 +26,7 @@ from zkboot.history.znode_events import name_action
 from zkboot.history.znode_paths import is_in_any_subtree, list_ancestors
 from zkboot.subtree.conflicts import MAX_SESSIONS_IN_COMMAND, Conflict
 from zkboot.subtree.diff import ZnodesByPath, is_blocked, remove_create_permission
-from zkboot.subtree.known_znodes import find_reason_to_keep
+from zkboot.subtree.known_znodes import NEW_TOPIC, find_reason_to_keep, find_topic_settings
 from zkboot.zookeeper.file_formats.transactions import DELETE_CONTAINER, TransactionHeader, ZnodeChange
 from zkboot.zookeeper.file_formats.znode_tree import OPEN_ACL, Znode, parent_path
 
@@ -207,6 +207,7 @@ class SessionChanges:
 
     def choose_target(self, streamed: ZnodesByPath, live: ZnodesByPath) -> UndoTarget:
         """Return what the undo leads to. `live` has the `paths` that exist now."""
+        self._leave_new_topics(live)
         znodes: dict[str, Znode] = {}
         only_as_parents: dict[str, Znode] = {}  # these come back only if a znode below them does
         created_paths = []
@@ -246,7 +247,31 @@ class SessionChanges:
             elif now is None and (missing := former or only_as_parents.get(path) or streamed.get(path)):
                 znodes[path] = missing
                 conflicts.pop(path, None)
-        return UndoTarget(znodes, tuple(created_paths), tuple(sorted(conflicts.values())))
+        # The command of a conflict has exactly its path, and so would override `known_znodes`.
+        open_conflicts = sorted(conflict for path, conflict in conflicts.items() if path not in self.exempt_paths)
+        for path in (self.exempt_paths.keys() & znodes.keys()) - live.keys():  # it comes back with its last value
+            del self.exempt_paths[path]
+        return UndoTarget(znodes, tuple(created_paths), tuple(open_conflicts))
+
+    def _leave_new_topics(self, live: ZnodesByPath) -> None:
+        """Forget the selected writes of each Kafka topic that was created since, by any session and with any `--path`.
+
+        With the id of a deleted topic of its name, it would stop at the next election of a controller. It may get that topic's
+        settings, but it must not lose its own.
+        """
+        topics: set[str] = set()
+        for path, write in list(self._data.items()):
+            now = live.get(path)
+            if not (now and now.data and now.stat.czxid >= write.first_zxid and (settings := find_topic_settings(path))):
+                continue
+            if write.found is None or write.found.data != now.data:
+                topics.add(path)
+                if settings in self._data and self._data[settings].found is None:
+                    del self._data[settings], self._acls[settings]
+        for by_path in (self._data, self._acls, self.exempt_paths) if topics else ():
+            for path in [path for path in by_path if path in topics or not topics.isdisjoint(list_ancestors([path]))]:
+                del by_path[path]
+        self.exempt_paths |= dict.fromkeys(sorted(topics), NEW_TOPIC)
 
     def _leave_deleted_branches(
         self, znodes: dict[str, Znode], streamed: ZnodesByPath, live: ZnodesByPath

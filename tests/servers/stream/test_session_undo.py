@@ -615,6 +615,37 @@ def test_requests_never_come_back_and_counters_never_go_back(scene: Scene) -> No
         assert scene.read()[name] == b"old"
 
 
+def test_the_state_of_partitions_and_collections_never_goes_back(scene: Scene) -> None:
+    top, broker = scene.top, scene.person
+    states = ["brokers/topics/a", "brokers/topics/a/partitions/0/state", "collections/a/state.json", "collections/a/terms/shard1"]
+    for name in (*states, "aliases.json"):
+        scene.app.create(f"{top}/{name}", b"old", makepath=True)
+    command = scene.type_command(scene.app.last_zxid + 1, "--delete-newer")
+    for name in (*states, "aliases.json"):
+        broker.set(f"{top}/{name}", b"next")
+    created = ["config/topics/b", "brokers/topics/b", "brokers/topics/b/partitions/0/state", "collections/b/state.json"]
+    for name in created:
+        broker.create(f"{top}/{name}", b"next", makepath=True)
+    scene.run(command)
+    with_data = {name: data for name, data in scene.read().items() if data}
+    assert with_data == {"aliases.json": b"old", **dict.fromkeys([*states, *created], b"next")}
+
+
+@pytest.mark.parametrize("creator", ["person", "app"])
+def test_a_topic_that_is_created_again_stays_as_it_is(scene: Scene, creator: str) -> None:
+    topic = f"{scene.top}/brokers/topics/orders"
+    for path in (topic, f"{topic}/partitions/0/state", f"{topic}/partitions/1/state"):
+        scene.app.create(path, b"old", makepath=True)
+    first_zxid = scene.app.last_zxid + 1
+    scene.person.delete(topic, recursive=True)
+    for path in (topic, f"{topic}/partitions/0/state"):
+        getattr(scene, creator).create(path, b"new", makepath=True)
+    before, command = scene.read(), scene.type_command(first_zxid, "--delete-newer")
+    for path in (scene.top, topic):
+        comparison = scene.run(command.replace(scene.top, path))
+        assert (scene.read(), list(comparison.exempt_paths), comparison.conflicts) == (before, [topic], ())
+
+
 def test_a_pattern_keeps_the_good_work_of_the_same_session(scene: Scene) -> None:
     top, person = scene.top, scene.person
     scene.create("a", "a/plan", "a/usage", "b", "b/plan", "b/usage", "c")
