@@ -165,7 +165,9 @@ class SessionChanges:
         If the unblocking were taken back by itself, no client could create a child there.
         """
         if (write := self._acls.get(path)) and write.found is None:
-            self._acls[path] = write._replace(left=unblocked)
+            # A restore may also have created the selected znode again, blocked at first.
+            is_overtaken = write.is_overtaken and not _is_as_left(write, unblocked, is_data=False)
+            self._acls[path] = write._replace(left=unblocked, is_overtaken=is_overtaken)
             return True
         return is_selected
 
@@ -187,9 +189,9 @@ class SessionChanges:
         undone, _ = _keep_later_writes(found, znode, data, acls)
         former = self._deleted_parents.get(path, undone)
         self._deleted_parents[path] = _with_highest_counter(former if _is_empty_parent(znode) else undone, former, znode)
-        if self._selection.find_range(header.session, "deleted", header.zxid):
+        if header.kind == DELETE_CONTAINER or self._selection.find_range(header.session, "deleted", header.zxid):
             self._deleter_by_parent.pop(path, None)
-        elif header.kind != DELETE_CONTAINER and header.session not in self.restore_sessions and znode.kind != "ephemeral":
+        elif header.session not in self.restore_sessions and znode.kind != "ephemeral":
             self._deleter_by_parent[path] = header.session
             self._row_ends[header.session] = header
 
