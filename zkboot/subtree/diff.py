@@ -120,11 +120,11 @@ def plan_subtree_restore(
     get their past data and ACLs.
     """
     durable_past = {path: znode for path, znode in past.items() if znode.kind != "ephemeral"}
-    durable_current = {path: znode for path, znode in current.items() if znode.kind != "ephemeral"}
-    compared = past.keys() & current.keys() if with_ephemerals else durable_past.keys() & durable_current.keys()
-    in_both = [(path, past[path], current[path]) for path in sorted(compared) if past[path] is not current[path]]
-    newer = sorted(durable_current.keys() - durable_past.keys())
-    kept = set(list_ancestors(current.keys() - durable_current.keys())) if delete_newer else set(newer)
+    ephemeral_paths = {path for path, znode in current.items() if znode.kind == "ephemeral"}
+    compared = past if with_ephemerals else (path for path in durable_past if path not in ephemeral_paths)
+    in_both = sorted((path, past[path], current[path]) for path in compared if current.get(path, past[path]) is not past[path])
+    newer = sorted(path for path in current if path not in durable_past and path not in ephemeral_paths)
+    kept = set(list_ancestors(ephemeral_paths)) if delete_newer else set(newer)
     return SubtreePlan(
         creations=tuple(PlannedChange(path, durable_past[path], None) for path in sorted(durable_past.keys() - current.keys())),
         data_changes=tuple(PlannedChange(path, old, new) for path, old, new in in_both if old.data_or_none != new.data_or_none),

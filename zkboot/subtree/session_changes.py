@@ -129,10 +129,12 @@ class SessionChanges:
                     if is_restore
                     else _after_other_write(write, old, new, is_data, has_expired)
                 )
-                if write.is_overtaken or write.is_deleted_again or _has_own_acls(write.empty_parent, write.found):
+                is_in_the_way = write.is_overtaken or write.is_deleted_again or _has_own_acls(write.empty_parent, write.found)
+                if is_in_the_way and not write.is_undone:
                     write = _with_later_session(write, header.session)
                     self._row_ends[header.session] = header
-                writes[path] = write
+                # One object for the data and the ACLs saves memory in a second run.
+                writes[path] = self._data[path] if write == self._data.get(path) else write
         if (end := self._row_ends.get(header.session)) and header.time_ms - end.time_ms <= 1000 * MAX_PAUSE_SECONDS:
             self._row_ends[header.session] = header
 

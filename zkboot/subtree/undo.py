@@ -143,15 +143,17 @@ def compare_with_found_znodes(
         repository, chain, target.znodes, counters.LaterUse({}, target.znodes.keys()), top, path
     )
     newer = find_deletable_paths(target.created_paths, live, unread_parents) if request.delete_newer else set()
-    current = {name: znode for name, znode in live.items() if name in znodes or name in newer}
+    missing_ephemerals = tuple(find_missing_ephemerals(changes.deleted_ephemerals, live))
+    for name in [name for name in live if name not in znodes and name not in newer]:
+        del live[name]
     past = planner.make_past_subtree(chain, znodes, lambda top, zxid: streamed)
     selection = request.selection._replace(until_zxid=request.selection.until_zxid or end.last_zxid)
-    comparison = planner.compare_znodes(ensemble, path, past, current, request.delete_newer, request.reuse_numbers, selection)
+    comparison = planner.compare_znodes(ensemble, path, past, live, request.delete_newer, request.reuse_numbers, selection)
     conflict_paths = {conflict.path for conflict in target.conflicts}
     return comparison._replace(
         plan=comparison.plan._replace(kept_paths=tuple(name for name in target.created_paths if name not in newer)),
         kind_changes=tuple(change for change in comparison.kind_changes if change.current or change.path not in conflict_paths),
-        missing_ephemerals=tuple(find_missing_ephemerals(changes.deleted_ephemerals, live)),
+        missing_ephemerals=missing_ephemerals,
         conflicts=target.conflicts,
         exempt_paths=dict(sorted(changes.exempt_paths.items())),
         has_earlier_run=changes.has_earlier_run,

@@ -6,6 +6,7 @@ are big-endian, a string or buffer is an int length and then its bytes, a vector
 
 import struct
 from collections.abc import Iterator
+from functools import lru_cache
 from typing import NamedTuple
 
 from zkboot.errors import DamagedData
@@ -160,6 +161,12 @@ def _decode_changes(kind: int, reader: "JuteReader", session: int) -> Iterator[Z
         raise ValueError(f"type {kind}")
 
 
+@lru_cache(maxsize=1000)
+def _share_acls(acls: tuple[Acl, ...]) -> tuple[Acl, ...]:
+    """Return one object for equal lists, as a server does. A copy for each znode would take more memory than its stat."""
+    return acls
+
+
 class JuteReader:
     """A reader of jute values from bytes. Its methods raise struct.error or ValueError if the bytes end too early."""
 
@@ -199,7 +206,7 @@ class JuteReader:
         return self.read_buffer().decode("utf-8")
 
     def read_acls(self) -> tuple[Acl, ...]:
-        return tuple(Acl(self.read_int(), self.read_string(), self.read_string()) for _ in range(self.read_int()))
+        return _share_acls(tuple(Acl(self.read_int(), self.read_string(), self.read_string()) for _ in range(self.read_int())))
 
     def remaining_bytes(self) -> bytes:
         return self._data[self._offset :]
