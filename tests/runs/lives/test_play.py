@@ -37,6 +37,8 @@ def test_a_sample_keeps_every_rule() -> None:
     assert {"prunes", "moves", "lossless restores", "failed drills", "ambiguous times", "later numbers"} <= counts.keys()
     assert {"rows of loops", "only rows", "conflicts", "undone restores", "mistakes in gaps"} <= counts.keys()
     assert {"rows of creations", "last parts", "chosen last parts"} <= counts.keys()
+    assert {"raced undos", "undos that compare again", "deleted branches", "wider commands"} <= counts.keys()
+    assert {"versions brought back", "ephemeral znodes set back"} <= (+counts).keys()
     assert counts["undone mistakes"] > max(len(SAMPLE), 5 * counts["typed undos"])
 
 
@@ -61,6 +63,13 @@ def test_a_row_beside_a_restore_or_a_second_attempt_keeps_every_rule(seed: int) 
 @pytest.mark.parametrize("seed", (27, 199, 209))
 def test_a_mistake_that_the_sample_lacks_is_undone(seed: int) -> None:
     """An application deletes a parent that must come back (27, 209), or a session that begins in a loop goes on (199)."""
+    outcome = play(Plot(Shape(), (Step(mistakes.undo_by_rows, seed),)))
+    assert not outcome.violation, "\n".join(outcome.story)
+
+
+@pytest.mark.parametrize("seed", (144, 162))
+def test_a_parent_that_comes_and_goes_is_no_conflict(seed: int) -> None:
+    """The server deletes it after a client has done so (144), or a restore creates it again, blocked at first (162)."""
     outcome = play(Plot(Shape(), (Step(mistakes.undo_by_rows, seed),)))
     assert not outcome.violation, "\n".join(outcome.story)
 

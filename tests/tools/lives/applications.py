@@ -9,6 +9,7 @@ from random import Random
 
 from tests.tools.lives.clients import SERVER_SESSION, close_session
 from tests.tools.lives.cluster import Cluster
+from tests.tools.lives.oracle import require
 from tests.tools.lives.tree import (
     CREATES,
     DELETES,
@@ -31,6 +32,7 @@ QUEUE = f"{PARENT}/queue"
 LOCKS = f"{PARENT}/locks"
 CHECKPOINT = f"{PARENT}/checkpoint"
 SERVER_IDS = (1, 2, 3)
+CREATE_PERMISSION = 4
 
 
 def draw_write(random: Random, op: Op, path: str) -> Write:
@@ -48,6 +50,8 @@ class Applications:
         self.job_sessions: set[int] = set()  # each was opened for one piece of work, like a step of a shell loop
         self.deleted_paths: set[str] = set()  # since their last creation with data
         self._given_up: set[str] = set()  # deleted, which was possible only because the mistake had taken their children
+        self._created_again_in_race: set[str] = set()
+        self.undecided_paths: set[str] = set()  # whether these come back depends on the moment at which an undo has looked
         self._sessions = [cluster.open_session(random.choice(SERVER_IDS))]
         self._tenants = [f"{TENANTS}/t{number}" for number in range(5)]
         self._tenants += [f"{tenant}/leaf" for tenant in self._tenants if random.random() < 0.3]
@@ -69,6 +73,8 @@ class Applications:
     def work(self, count: int) -> None:
         """Do some pieces of work, each in a lasting session or in one of its own. The server may delete empty containers."""
         random, cluster = self._random, self._cluster
+        if any(not any(perms & CREATE_PERMISSION for perms, _, _ in znode.acl) for znode in cluster.state.tree.values()):
+            return  # a restore is raising a counter, and they would get `NoAuth`
         for _ in range(count if self._habits else 0):
             habit = random.choice(self._habits)
             if random.random() < self._job_share:
@@ -86,6 +92,12 @@ class Applications:
                 if tree[path].counter and not list_children(tree, path):
                     self.commit(SERVER_SESSION, Write(Op.DELETE_CONTAINER, path))
 
+    def list_wanted_znodes(self) -> Tree:
+        """Return the tree without a mistake. Whoever has deleted a parent for good wants none of its children back."""
+        return {
+            path: znode for path, znode in self.tree_alone.items() if not any(is_in_subtree(path, top) for top in self._given_up)
+        }
+
     def stop(self) -> None:
         for session in self._sessions:
             self._cluster.commit(close_session(self._cluster.state, session))
@@ -98,6 +110,8 @@ class Applications:
             self.deleted_paths.add(write.path)
         elif write.op in CREATES and write.data:
             self.deleted_paths.discard(write.path)
+        if self._cluster.racing_clients:
+            self._note_race(write)
         alone = self.tree_alone
         znode = alone.get(write.path)
         if write.op in CREATES and znode:
@@ -111,7 +125,20 @@ class Applications:
             elif write.op is Op.DELETE:
                 self._given_up.add(write.path)
         elif not write.is_ephemeral:
+            needed = parent_of(write.path) if write.op in CREATES else write.path
+            require(needed in alone or needed in self.undecided_paths, "wrong undo", f"the deleted {needed} is back")
+            alone.setdefault(needed, Znode())
             apply_write(alone, write, session, 0, 0)
+
+    def _note_race(self, write: Write) -> None:
+        path, alone = write.path, self.tree_alone
+        if write.op in CREATES and path in alone:
+            self._created_again_in_race.add(path)
+            if path in self._given_up:
+                self.undecided_paths.update(below for below in alone if below.startswith(f"{path}/"))
+        has_come_and_gone = write.op is Op.DELETE and path in self._created_again_in_race
+        if has_come_and_gone or (write.op is Op.DELETE_CONTAINER and path in alone and alone[path].kind != "container"):
+            self.undecided_paths.add(path)
 
     def _ensure_path(self, session: int, path: str, op: Op | None = None) -> None:
         if path not in self._cluster.state.tree:

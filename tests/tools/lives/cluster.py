@@ -1,6 +1,7 @@
 """One region's cluster: a model of its servers and of its recoveries, around zkboot's own code for the buckets."""
 
 import os
+from collections.abc import Callable
 from contextlib import suppress
 from itertools import count
 from random import Random
@@ -56,6 +57,7 @@ class Cluster:
         self.timeline = Timeline()
         self.leader_clock_error = 0.0
         self.terminations: list[tuple[float, str]] = []  # as Auto Scaling lists them
+        self.racing_clients: Callable[[], None] | None = None  # runs before each request of `restore --path`
         self._roots = (f"{root}/{name}-{number}" for number in count())
         self._last_launched: Member | None = None
 

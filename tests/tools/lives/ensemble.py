@@ -8,7 +8,14 @@ from math import inf
 from types import SimpleNamespace
 from typing import Any
 
-from kazoo.exceptions import NoNodeError
+from kazoo.exceptions import (
+    BadVersionError,
+    NoChildrenForEphemeralsError,
+    NodeExistsError,
+    NoNodeError,
+    NotEmptyError,
+    RolledBackError,
+)
 from kazoo.protocol.states import ZnodeStat
 from kazoo.security import ACL, Id
 
@@ -17,10 +24,12 @@ from tests.tools.lives.cluster import Cluster
 from tests.tools.lives.oracle import require
 from tests.tools.lives.tree import CREATES, INT, LONG, Op, Request, Tree, Write, apply_write, list_children, parent_of
 from zkboot.model import ClusterIdentity
+from zkboot.subtree.live_znodes import MultiReadRequest
 from zkboot.zookeeper.protocol.client_session import Session
 
 CHECK_OPERATION = 13
 END_OF_MULTI = -1
+ANY_VERSION = -1
 
 
 class Reply(Future[Any]):
@@ -34,8 +43,17 @@ def _reply_with(result: object) -> Reply:
     return reply
 
 
+def _reply_with_error(error: Exception) -> Reply:
+    reply = Reply()
+    reply.set_exception(error)
+    return reply
+
+
 class Client:
-    """Its session begins with its first write. So a command that only reads leaves the life as it is."""
+    """Its session begins with its first write. So a command that only reads leaves the life as it is.
+
+    Before each request, the cluster's `racing_clients` may write.
+    """
 
     handler = SimpleNamespace(async_result=Reply, timeout_exception=TimeoutError)
 
@@ -48,9 +66,11 @@ class Client:
         return self._cluster.state.zxid
 
     def sync_async(self, path: str) -> Reply:
+        self._let_others_write()
         return _reply_with(path)
 
     def exists_async(self, path: str) -> Reply:
+        self._let_others_write()
         return _reply_with(self._make_stat(path) if path in self._cluster.state.tree else None)
 
     def get_async(self, path: str) -> Reply:
@@ -63,28 +83,44 @@ class Client:
         return self._read(path, lambda tree: [child.rpartition("/")[2] for child in list_children(tree, path)])
 
     def set_acls_async(self, path: str, acls: Sequence[Any], version: int) -> Reply:
-        require(self._cluster.state.tree[path].aversion == version, "wrong undo", f"the ACLs of {path} have another version")
+        self._let_others_write()
+        znode = self._cluster.state.tree.get(path)
+        if znode is None or znode.aversion != version:
+            require(self._cluster.racing_clients, "wrong undo", f"a server would refuse the ACLs of {path}")
+            return _reply_with_error(BadVersionError() if znode else NoNodeError())
         self._commit(Op.SET_ACL, [Write(Op.SET_ACL, path, acl=tuple((acl.perms, *acl.id) for acl in acls))])
-        return _reply_with(None)
+        return _reply_with(self._make_stat(path))
 
     def _call(self, request: Any, reply: Reply) -> None:
-        """Commit a multi. No other client writes meanwhile, so a server's refusal would be zkboot's fault."""
+        self._let_others_write()
+        reply.set_result(self._read_many(request.paths) if isinstance(request, MultiReadRequest) else self._commit_multi(request))
+
+    def _read_many(self, paths: Sequence[str]) -> list[object]:
+        tree = self._cluster.state.tree
+        return [(tree[path].data, self._make_stat(path)) if path in tree else NoNodeError.code for path in paths]
+
+    def _commit_multi(self, request: Any) -> list[int]:
+        """Return the error codes. Unless other clients write meanwhile, a server's refusal would be zkboot's fault."""
         tree = dict(self._cluster.state.tree)
-        writes = []
+        writes: list[Write] = []
         for write, version in _parse_multi(request.serialize()):
-            require(_is_valid(tree, write, version), "wrong undo", f"a server would refuse {write}")
+            if error := _find_error(tree, write, version):
+                require(self._cluster.racing_clients, "wrong undo", f"a server would refuse {write}")
+                return [*[RolledBackError.code] * len(writes), error.code]
             apply_write(tree, write, 0, 0, 0)
             writes.append(write)
         if writes:
             self._commit(Op.MULTI, writes)
-        reply.set_result([])
+        return []
 
     def _read(self, path: str, read: Callable[[Tree], object]) -> Reply:
-        if path in self._cluster.state.tree:
-            return _reply_with(read(self._cluster.state.tree))
-        reply = Reply()
-        reply.set_exception(NoNodeError())
-        return reply
+        self._let_others_write()
+        tree = self._cluster.state.tree
+        return _reply_with(read(tree)) if path in tree else _reply_with_error(NoNodeError())
+
+    def _let_others_write(self) -> None:
+        if self._cluster.racing_clients:
+            self._cluster.racing_clients()
 
     def _make_stat(self, path: str) -> Any:
         tree = self._cluster.state.tree
@@ -117,12 +153,17 @@ def open_session(cluster: Cluster) -> Iterator[Session]:
         cluster.commit(close_session(cluster.state, session_id))
 
 
-def _is_valid(tree: Tree, write: Write, version: int) -> bool:
+def _find_error(tree: Tree, write: Write, version: int) -> Any:
+    """Return the error with which a server refuses this write; None if the write is valid."""
+    if (parent_of(write.path) if write.op in CREATES else write.path) not in tree:
+        return NoNodeError
     if write.op in CREATES:
-        parent = tree.get(parent_of(write.path))
-        return write.path not in tree and parent is not None and parent.kind != "ephemeral"
-    is_blocked = write.op is Op.DELETE and list_children(tree, write.path)
-    return write.path in tree and tree[write.path].version == version and not is_blocked
+        if write.path in tree:
+            return NodeExistsError
+        return NoChildrenForEphemeralsError if tree[parent_of(write.path)].kind == "ephemeral" else None
+    if version not in (ANY_VERSION, tree[write.path].version):
+        return BadVersionError
+    return NotEmptyError if write.op is Op.DELETE and list_children(tree, write.path) else None
 
 
 def _parse_multi(request: bytes) -> Iterator[tuple[Write, int]]:

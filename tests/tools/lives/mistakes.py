@@ -3,12 +3,12 @@
 import re
 from collections import Counter
 from collections.abc import Sequence
-from itertools import pairwise
+from itertools import pairwise, permutations, product, starmap
 from random import Random
 
 from tests.lab.stream import STREAMS_PREFIX
-from tests.tools.lives import judge, questions, rows
-from tests.tools.lives.applications import PARENT, QUEUE, TENANTS, Applications, draw_write
+from tests.tools.lives import judge, questions, rows, undos
+from tests.tools.lives.applications import LOCKS, PARENT, QUEUE, TENANTS, Applications, draw_write
 from tests.tools.lives.clients import close_session, delete_recursively
 from tests.tools.lives.cluster import CLUSTER_NAME
 from tests.tools.lives.life import Answer, Life
@@ -23,7 +23,9 @@ EXPIRY_SECONDS = 30
 MAX_LOOP_PAUSE_SECONDS = 10
 MIN_LOOP_STEPS = 3
 OPS_OF_MISTAKES = (*[[Op.DELETE]] * 3, [Op.SET_DATA], [Op.SET_ACL], list(rows.VERBS), [Op.SET_DATA, Op.CREATE])
-UNDO_PATTERN = re.compile("to undo this, run `zkboot (.*)`")
+FINISH_PATTERN = re.compile("To finish the undo, run `zkboot (.*)`")
+UNKNOWN_WRITER = "a client that the stream does not show yet"
+UNDO_PATTERN = re.compile("(?:to undo this|Only if they were wrong), run `zkboot (.*)`")
 
 
 class Mistake:
@@ -35,10 +37,11 @@ class Mistake:
         self._random = random
         self._applications = applications
         self._expiries: dict[int, float] = {}  # by session
-        self._folder = random.choice((TENANTS, TENANTS, TENANTS, PARENT, PARENT, QUEUE))
+        self._folder = random.choice((TENANTS, TENANTS, TENANTS, PARENT, PARENT, QUEUE, LOCKS))
         self._ops = random.choice(OPS_OF_MISTAKES)
         self._uses_multis = random.random() < 0.3
         self._closes = random.random() < 0.5  # `zkCli.sh` leaves its session to expire
+        self._seed_of_values = random.choice((None, random.random()))  # a second attempt may write the same values
         self.attempts: list[list[Change]] = []
 
     def attempt(self) -> None:
@@ -101,9 +104,12 @@ class Mistake:
     def _damage(self, session: int, op: Op, victim: str) -> list[State]:
         """Do one step, and return its transactions. A deletion is recursive, and skips what has got a new child meanwhile."""
         cluster = self._cluster
-        writes = [draw_write(self._random, op, victim)] if victim in cluster.state.tree else []
+        values = Random(f"{self._seed_of_values} {victim}") if self._seed_of_values else self._random
+        writes = [draw_write(values, op, victim)] if victim in cluster.state.tree else []
         if op is Op.DELETE:
             writes = [request.writes[0] for request in delete_recursively(cluster.state, session, victim)]
+        elif writes and op is Op.CREATE and cluster.state.tree[victim].kind == "ephemeral":
+            return []
         elif writes and op is Op.CREATE:  # an upload has a new file, which some clients create empty and then write
             new = draw_write(self._random, op, f"{victim}/file{cluster.state.zxid:x}")
             writes = self._random.choice(([new], [Write(op, new.path), new._replace(op=Op.SET_DATA)]))
@@ -162,10 +168,7 @@ def undo_by_rows(life: Life, random: Random) -> None:
     mistake.wait(3 * MINUTE)  # only now does the stream show which sessions were no steps of a loop
     cluster.probe_health()
     cluster.ship()
-    for state, write in rows.list_changes(cluster.state, start.zxid + 1):
-        life.story.append(
-            f"    {state} by {state.unsigned_session:#x}: {write.op.name} {write.path}{'' if write.data else ', no data'}"
-        )
+    _tell_changes(life, start)
     answer = life.ask(f"history {PARENT} --below{random.choice(('', ' --since 50m', ' --since 50m'))}")
     holdings = judge.ask_for_latest(cluster, cluster.primary).holdings
     # Other questions judge what damage and gaps allow.
@@ -173,6 +176,8 @@ def undo_by_rows(life: Life, random: Random) -> None:
         chosen = _choose_rows(life, answer, mistake.attempts, applications)
         if random.random() < 0.1:
             _run_beside_gap(life, random, random.choice(chosen))
+        elif random.random() < 0.4:
+            _run_rows_in_a_race(life, random, chosen, applications)
         else:
             _run_rows(life, random, chosen, applications)
     applications.stop()
@@ -255,7 +260,7 @@ def _run_beside_gap(life: Life, random: Random, row: Row) -> None:
             life.tell(f"{bucket.name}/{key} is deleted")
             bucket.delete(key)
     life.counts["mistakes in gaps"] += 1
-    require(rows.run_command(life, row, CONFIRM).result is None, "wrong undo", f"the stream lacks {lost}, and it goes on")
+    require(undos.run_command(life, row, CONFIRM).result is None, "wrong undo", f"the stream lacks {lost}, and it goes on")
 
 
 def _run_rows(life: Life, random: Random, chosen: list[Row], applications: Applications) -> None:
@@ -264,16 +269,14 @@ def _run_rows(life: Life, random: Random, chosen: list[Row], applications: Appli
     applications.work(random.choice((0, 0, 1)))
     if random.random() < 0.7:  # otherwise only the live znodes show that work
         cluster.ship()
-    paths = [write.path for row in chosen for _, write in row.changes]
-    # The order matters only if a znode was damaged twice.
-    for row in random.sample(chosen, len(chosen)) if len(set(paths)) == len(paths) else reversed(chosen):
+    for row in _order_rows(random, chosen):
         damaged = cluster.state
         answer = _run_row(life, row)
-        if random.random() < 0.3 and (undo := UNDO_PATTERN.search(answer.text)):
+        if random.random() < 0.3 and (reversals := UNDO_PATTERN.findall(answer.text)):
             cluster.ship()
             life.counts["undone restores"] += 1
-            error = life.ask(f"{undo[1]} {CONFIRM}").error
-            differences = rows.list_differences(cluster.state.tree, damaged.tree)
+            error = life.ask(f"{random.choice(reversals)} {CONFIRM}").error
+            differences = undos.list_differences(cluster.state.tree, damaged.tree)
             require(not error and not differences, "wrong undo", f"the undo of the restore leaves {differences}")
             cluster.ship()
             _run_row(life, row)
@@ -282,8 +285,9 @@ def _run_rows(life: Life, random: Random, chosen: list[Row], applications: Appli
             cluster.ship()
         if random.random() < 0.5:
             _run_row(life, row)
-            require(cluster.state is restored, "wrong undo", "the second run writes")
+            require(cluster.state is restored or UNKNOWN_WRITER in answer.text, "wrong undo", "the second run writes")
         cluster.ship()
+        undos.try_wider_command(life, answer, random)
     life.counts["undone mistakes"] += 1
     _judge_tree(cluster.state, chosen, applications)
     if random.random() < 0.2:  # the restores have rows too
@@ -291,16 +295,59 @@ def _run_rows(life: Life, random: Random, chosen: list[Row], applications: Appli
         questions.history_since(life, question, judge.ask_for_time(question, life.clock.time - 50 * MINUTE), PARENT)
 
 
+def _order_rows(random: Random, chosen: list[Row]) -> list[Row]:
+    """The order matters only if a row has damaged a znode of another row, or a parent of that znode."""
+    paths = [{write.path for _, write in row.changes} for row in chosen]
+    pairs = (pair for earlier, later in permutations(paths, 2) for pair in product(earlier, later))
+    return chosen[::-1] if any(starmap(is_in_subtree, pairs)) else random.sample(chosen, len(chosen))
+
+
+def _run_rows_in_a_race(life: Life, random: Random, chosen: list[Row], applications: Applications) -> None:
+    """Run each row's command while the applications write before any of its requests. The stream lags, or keeps up."""
+    cluster = life.cluster
+    work_share, upload_share = random.choice((0.1, 0.3, 1)), random.choice((0.3, 1, 1))
+
+    def race() -> None:
+        if random.random() < work_share:
+            applications.work(1)
+        if random.random() < upload_share:
+            cluster.ship()
+
+    for row in _order_rows(random, chosen):
+        start = cluster.state
+        cluster.racing_clients = race
+        answer = _run_row(life, row)
+        cluster.racing_clients = None
+        cluster.ship()
+        _tell_changes(life, start)
+        life.counts["raced undos"] += 1
+        life.counts["undos that compare again"] += "comparing again" in answer.text
+        if finish := FINISH_PATTERN.search(answer.text):
+            life.counts["unfinished undos"] += 1
+            _run_row(life, row._replace(command=finish[1]))
+            cluster.ship()
+    life.counts["undone mistakes"] += 1
+    _judge_tree(cluster.state, chosen, applications)
+
+
 def _run_row(life: Life, row: Row) -> Answer:
-    answer = rows.run_command(life, row, CONFIRM)
+    answer = undos.run_command(life, row, CONFIRM)
     # A container that an application has put in the place of a deleted znode makes the command fail after its writes.
-    require(not answer.error or "the server will delete" in answer.text, "wrong undo", "the command fails")
+    is_excused = "the server will delete" in answer.text or undos.NOTHING_RESTORED in answer.text
+    require(not answer.error or is_excused, "wrong undo", "the command fails")
     return answer
+
+
+def _tell_changes(life: Life, start: State) -> None:
+    for state, write in rows.list_changes(life.cluster.state, start.zxid + 1):
+        life.story.append(
+            f"    {state} by {state.unsigned_session:#x}: {write.op.name} {write.path}{'' if write.data else ', no data'}"
+        )
 
 
 def _judge_tree(end: State, chosen: list[Row], applications: Applications) -> None:
     """Require the tree that the applications alone would have made, and a queue that repeats no number."""
-    tree, alone = end.tree, applications.tree_alone
+    tree, alone = end.tree, applications.list_wanted_znodes()
     writes = [write for _, write in rows.list_changes(end, chosen[0].changes[0].state.zxid)]
     deletions = Counter(write.path for write in writes if write.op in DELETES)
     # After the mistake, an application has deleted such a parent too. Then it was created empty, or deleted a third time.
@@ -313,7 +360,8 @@ def _judge_tree(end: State, chosen: list[Row], applications: Applications) -> No
     damaged = {write.path for row in chosen for _, write in row.changes}
     for path in {write.path for write in writes if write.op is Op.DELETE_CONTAINER} & alone.keys() & tree.keys() & damaged:
         undecided[path] = alone[path]
-    differences = rows.list_differences(_select_lasting(tree | undecided, alone), _select_lasting(alone, alone))
+    differences = undos.list_differences(_select_lasting(tree | undecided, alone), _select_lasting(alone, alone))
+    differences = [path for path in differences if path not in applications.undecided_paths]
     require(not differences, "wrong undo", f"without the mistake, {differences} would be otherwise")
     if QUEUE in tree and applications.drawn_numbers:
         counter = tree[QUEUE].counter

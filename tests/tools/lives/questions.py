@@ -8,13 +8,13 @@ from pathlib import Path
 from random import Random
 
 from tests.lab.stream import STREAMS_PREFIX
-from tests.tools.lives import judge, rows
+from tests.tools.lives import judge, rows, undos
 from tests.tools.lives.judge import Question
 from tests.tools.lives.life import Answer, Life
 from tests.tools.lives.member import list_files
 from tests.tools.lives.oracle import require
 from tests.tools.lives.stores import BIRTH, DAY, HOUR, MINUTE
-from tests.tools.lives.tree import CREATES, DELETES, Op, State, is_in_subtree, list_children, parent_of
+from tests.tools.lives.tree import CREATES, DELETES, Op, State, Write, is_in_subtree, list_children, parent_of
 from zkboot.subtree import planner
 from zkboot.text import format_time_with_ms
 from zkboot.zookeeper.file_formats import txnlog
@@ -133,7 +133,7 @@ def history_since(life: Life, question: Question, since: Question, top: str) -> 
     holdings = question.holdings
     in_lineage = set(takewhile(lambda state: state.maker[0] == question.cluster.id, end.ancestry()))
     for state in end.ancestry():
-        changes = {(hex(state.zxid), write.path, EVENT_NAMES[write.op]) for write in state.writes}
+        changes = {(hex(state.zxid), write.path, EVENT_NAMES[write.op]) for write in _list_shown_writes(state)}
         omitted = [change for change in changes - unexplained if is_in_subtree(change[1], top) and "/zkboot-" not in change[1]]
         unexplained -= changes
         if omitted and state.parent and _is_since(life, since, state):
@@ -145,9 +145,16 @@ def history_since(life: Life, question: Question, since: Question, top: str) -> 
     _obey_advice_of_history(life, question, answer, end)
     for row in rows.read_rows(life, answer, end):
         # A bucket that lacks the stream after a restore may still show the past that the restore has discarded.
-        if rows.run_command(life, row, "--dry-run").error and row.last in life.cluster.state.ancestry():
+        if undos.run_command(life, row, "--dry-run").error and row.last in life.cluster.state.ancestry():
             require(question.bucket.damage_read or not question.bucket.is_reachable, "useless advice", f"{row.command} fails")
     return answer
+
+
+def _list_shown_writes(state: State) -> list[Write]:
+    """The writes that give a restored znode its version are a part of its creation."""
+    created = {write.path for write in state.writes if write.op in CREATES}
+    versioning = [write for write in state.writes if write.op is Op.SET_DATA and write.path in created]
+    return [write for write in state.writes if write not in versioning or not rows.is_restore(state)]
 
 
 def _is_since(life: Life, since: Question, state: State) -> bool:

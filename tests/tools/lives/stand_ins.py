@@ -182,7 +182,7 @@ def _observe_results(life: Life) -> dict[Any, Any]:
 
     def print_and_keep(options: object, result: object, as_text: Any, as_json: Any) -> None:
         life.answer.result = result
-        life.answer.json_text = as_json(result)
+        life.answer.json_text += "".join(f"{line}\n" for line in as_json(result).splitlines())
         print(as_text(result))
 
     def plan_and_keep(*args: Any, **kwargs: Any) -> object:

@@ -1,0 +1,206 @@
+"""Types the command of a row, and judges by the true transactions what the undo writes and says."""
+
+import re
+from itertools import product, takewhile
+from random import Random
+
+from tests.tools.lives.life import Answer, Life
+from tests.tools.lives.oracle import require
+from tests.tools.lives.rows import FIELDS, FIELDS_BY_OP, Change, Row, is_restore, list_states
+from tests.tools.lives.tree import CREATES, DELETES, Op, State, Tree, Znode, is_in_subtree, list_children
+
+MISSING = "missing"  # the value of each field of a znode that does not exist
+NOTHING_RESTORED = "nothing was restored"
+WIDER_COMMAND_PATTERN = re.compile("`zkboot (restore [^`]*)`")
+
+
+def run_command(life: Life, row: Row, flags: str) -> Answer:
+    """Type a row's command. Require that it takes back the row's changes and nothing else, or rightly refuses."""
+    cluster = life.cluster
+    start = cluster.state
+    holdings = life.oracle.find_holdings(cluster.primary, cluster.id)
+    answer = life.ask(f"{row.command} {flags}")
+    if answer.result is None:
+        life.counts["refused undos"] += 1
+        needed = list_states(row.last, row.changes[0].state.zxid)
+        assert needed[0].parent
+        is_possible = holdings.can_restore(needed[0].parent) and holdings.streamed >= set(needed) and row.last in start.ancestry()
+        require(not is_possible or not cluster.primary.is_reachable, "needless refusal", "the bucket has all of the row")
+        require(answer.error and answer.error.next_step, "useless advice", "the refusal names no next step")
+        require(cluster.state is start, "wrong undo", "a refused command has written")
+        return answer
+    life.counts["commands of rows"] += 1
+    require(row.last in start.ancestry(), "wrong undo", "the ensemble has never had the changes of the row")
+    if not cluster.racing_clients:  # otherwise the difference between the trees is not the undo's alone
+        tree = _apply_plan(start.tree, answer) if "--dry-run" in flags else cluster.state.tree
+        _judge_undo(life, row, answer, start, tree)
+    return answer
+
+
+def _apply_plan(tree: Tree, answer: Answer) -> Tree:
+    plan = answer.result.plan
+    planned = dict(tree)
+    for path, past, _ in (*plan.creations, *plan.data_changes):
+        planned[path] = planned.get(path, Znode(acl=past.acl, version=past.stat.version))._replace(data=past.data_or_none)
+    for acls in plan.acl_changes:
+        planned[acls.path] = planned[acls.path]._replace(acl=acls.past)
+    for deletion in plan.deletions:
+        del planned[deletion.path]
+    return planned
+
+
+def _judge_undo(life: Life, row: Row, answer: Answer, start: State, tree: Tree) -> None:
+    """Judge the `tree` into which the row's command has turned that of `start`."""
+    listed = answer.objects[0]
+    first_zxid = row.changes[0].state.zxid
+    since = _list_lasting_changes(start, first_zxid)
+    # An ephemeral znode that has taken the path since is somebody's work too.
+    taken = {write.path for state in list_states(start, first_zxid) for write in state.writes if write.is_ephemeral}
+    paths = {change.write.path for change in row.changes if change in since}
+    deleted = {write.path for _, write in since if write.op in DELETES}
+    parents = {path for path in deleted if any(is_in_subtree(below, path) and below != path for below in paths)}
+    written = {*list_differences(tree, start.tree), *listed["change"], *listed["change_acls"], *listed["count_on"]}
+    require(written <= paths | parents, "wrong undo", f"it writes {sorted(written - paths - parents)}")
+    is_whole = not (listed["conflicts"] or listed["keep"] or listed["missing_ephemerals"])
+    require(is_whole or "is back" not in answer.text, "silent conflict", "the last lines say `is back`")
+    has_failed = NOTHING_RESTORED in answer.text
+    require(not has_failed or (listed["conflicts"] and not written), "wrong undo", f"it says `{NOTHING_RESTORED}`")
+    for path, field in product(sorted(paths), FIELDS):
+        own, later = _split_writes([change for change in since if change.sets(path, field)], row)
+        now, result = _read(start.tree.get(path), field), _read(tree.get(path), field)
+        returns_as_parent = path not in start.tree and list_children(tree, path)
+        if not own:
+            require(result == now or path in parents, "wrong undo", f"it writes the {field} of {path}")
+        elif path in parents and not _is_work(own[0]):
+            continue  # the row has created or deleted an empty parent, which may stand for an emptied container
+        elif not own[0].found and _has_replaced_other_work(row, path, since):
+            continue  # a client has made the row's new znode its own, and the other field brings that work back
+        elif not own[0].found:
+            may_write = "--delete-newer" in row.command or path in parents  # it may have replaced a container that it emptied
+            require(result == now or may_write, "wrong undo", f"it writes the new {path}")
+            is_named = path in listed["keep"] or path in listed["conflicts"] or _was_undone(own[0], later, field)
+            is_gone = result == MISSING or own[-1].write.op is Op.DELETE
+            require(is_gone or is_named or path in parents, "silent conflict", f"the new {path} stays")
+        elif path not in start.tree and (branch := _find_deleted_branch(own[-1], since, row, start.tree)):
+            life.counts["deleted branches"] += 1
+            require(result == MISSING, "wrong undo", f"{path} comes back, although a client has deleted {branch} since")
+            is_named = any(is_in_subtree(path, name) for name in listed["conflicts"]) or _was_undone(own[0], later, field)
+            require(is_named, "silent conflict", f"{path} stays deleted")
+        elif result != _read(own[0].found, field):
+            life.counts["conflicts"] += 1
+            has_other_writer = path in taken or any(_is_other_work(change, path, own) for change in since)
+            is_blocked = any(is_in_subtree(path, name) and start.tree[name].kind == "ephemeral" for name in start.tree)
+            is_kept = (has_other_writer or is_blocked) and (result == now or returns_as_parent)
+            require(is_kept, "wrong undo", f"{path} has the wrong {field}")
+            names = [name for name in listed["conflicts"] if name == path or (result == MISSING and is_in_subtree(path, name))]
+            is_named = any(f"do not touch {name} " in answer.text for name in names) or _was_undone(own[0], later, field)
+            require(is_named or returns_as_parent, "silent conflict", f"{path} does not get its {field} back")
+        elif result != now and not returns_as_parent:
+            left = _read(own[-1].state.tree.get(path), field)
+            is_unseen = listed["stream_warning"] and now in (MISSING, left)
+            require(_is_as_left(left, now, later) or is_unseen, "wrong undo", f"it overwrites later work in {path}")
+            life.counts["ephemeral znodes set back"] += own[0].found.kind == "ephemeral"
+            if field == "data" and now == MISSING:
+                life.counts["versions brought back"] += bool(version := own[0].found.version)
+                require(tree[path].version == version, "wrong version", f"{path} had the version {version}")
+
+
+def _list_lasting_changes(end: State, first_zxid: int) -> list[Change]:
+    """Return the changes of durable znodes, and all writes into the ephemeral znodes that still exist."""
+
+    def lasts(change: Change) -> bool:
+        found, now = change.found, end.tree.get(change.write.path)
+        if found and found.kind == "ephemeral":
+            return now is not None and now.czxid == found.czxid
+        return not change.is_ephemeral and "/zkboot" not in change.write.path
+
+    return list(filter(lasts, (Change(state, write) for state in list_states(end, first_zxid) for write in state.writes)))
+
+
+def _is_other_work(change: Change, path: str, own: list[Change]) -> bool:
+    return change.write.path == path and change not in own and not _repeats_value(change)
+
+
+def _has_replaced_other_work(row: Row, path: str, since: list[Change]) -> bool:
+    own = [change for change in since if change.write.path == path and change in row.changes]
+    between = since[since.index(own[0]) : since.index(own[-1])]
+    return any(change.write.op in FIELDS_BY_OP and _is_other_work(change, path, own) for change in between)
+
+
+def _find_deleted_branch(own: Change, since: list[Change], row: Row, tree: Tree) -> str:
+    """Return a parent that is missing because another client has deleted it after this change of the row; "" if there is none."""
+    path = own.write.path
+    last_writes = {change.write.path: change for change in since[since.index(own) :]}
+    deletions = (
+        change for name, change in last_writes.items() if name != path and name not in tree and is_in_subtree(path, name)
+    )
+    by_others = (change for change in deletions if change not in row.changes and not is_restore(change.state))
+    return min((change.write.path for change in by_others if change.write.op is Op.DELETE), default="")
+
+
+def _was_undone(first: Change, later: list[Change], field: str) -> bool:
+    """Whether a restore has already brought back what the row had found. What clients have written since is no conflict."""
+    found = _read(first.found, field)
+    return any(is_restore(state) and _read(state.tree.get(write.path), field) == found for state, write in later)
+
+
+def try_wider_command(life: Life, answer: Answer, random: Random) -> None:
+    """Require that the command in a conflict's line works, and leaves that znode to none of its own sessions."""
+    offers = [(path, match[1]) for path, advice in _read_conflicts(answer) if (match := WIDER_COMMAND_PATTERN.search(advice))]
+    if offers and not answer.objects[0]["stream_warning"]:
+        path, command = random.choice(offers)
+        life.counts["wider commands"] += 1
+        wider = life.ask(f"{command} --dry-run")
+        require(wider.result, "useless advice", f"{command} fails")
+        blamed = re.findall("0x[0-9a-f]+", dict(_read_conflicts(wider)).get(path, "").partition(";")[0])
+        require(not any(session in command for session in blamed), "useless advice", f"{command} does not settle {path}")
+
+
+def _read_conflicts(answer: Answer) -> list[tuple[str, str]]:
+    return list(answer.objects[0]["conflicts"].items())
+
+
+def _split_writes(writes: list[Change], row: Row) -> tuple[list[Change], list[Change]]:
+    """Return the row's last writes between which nobody else has worked, and the writes after them."""
+    own: list[Change] = []
+    later: list[Change] = []
+    for change in writes:
+        if change in row.changes:
+            own = [change] if any(map(_is_work, later)) else [*own, change]
+            later = []
+        else:
+            later.append(change)
+    return own, later
+
+
+def _is_as_left(left: object, now: object, later: list[Change]) -> bool:
+    """Whether no client has worked on a znode since a row has left it, or a restore has taken that work back."""
+    newest = list(takewhile(lambda change: not is_restore(change.state), reversed(later)))
+    # In the place of a deleted znode, a deletion counts only if nothing has followed it.
+    has_work = any(_is_work(change) for change in newest if left != MISSING or change.write.op is not Op.DELETE)
+    if has_work or (newest and newest[0].write.op is Op.DELETE):
+        return False
+    return len(newest) == len(later) or left in (now, MISSING)
+
+
+def _is_work(change: Change) -> bool:
+    """Whether a client has meant this change, unlike an empty parent and its expiry."""
+    write = change.write
+    if write.op is Op.DELETE:
+        return change.found is None or bool(change.found.data)
+    return not (write.op is Op.DELETE_CONTAINER or (write.op in CREATES and not write.data) or _repeats_value(change))
+
+
+def _repeats_value(change: Change) -> bool:
+    fields = FIELDS_BY_OP.get(change.write.op, ())
+    return any(_read(change.found, field) == getattr(change.write, field) for field in fields)
+
+
+def _read(znode: Znode | None, field: str) -> object:
+    return getattr(znode, field) if znode else MISSING
+
+
+def list_differences(tree: Tree, other: Tree) -> list[str]:
+    """Return the paths that only one tree has, or whose data or ACLs differ."""
+    paths = sorted(tree.keys() | other.keys())
+    return [path for path in paths if any(_read(tree.get(path), field) != _read(other.get(path), field) for field in FIELDS)]
