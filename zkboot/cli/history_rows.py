@@ -13,7 +13,9 @@ from zkboot.history.rows import Row, ZnodeVersion
 from zkboot.history.session_runs import TRANSIENT
 from zkboot.history.session_selection import format_session_id
 from zkboot.history.znode_paths import PROTECTED_PATHS, is_in_any_subtree
+from zkboot.subtree.known_znodes import find_reason_to_keep
 from zkboot.text import escape_unprintable, format_duration, format_time_with_ms, quote_for_shell
+from zkboot.zookeeper.file_formats.znode_tree import parent_path
 
 MAX_NAME_CHARACTERS = 200
 VERBS = {
@@ -93,9 +95,16 @@ def _suggest_commands(history: ZnodeHistory, row: Row, hints: HintRewriter, is_o
         if not part.only_deletes and ((is_only_row and part.znode_count == 1) or _reads_elsewhere(hints)):
             yield _format_show_line(part.version, when, hints)
         if not _reads_elsewhere(hints):
-            command = format_restore_command(part.emptied_parent or part.version.path, part.version.before_zxid, part.selection)
+            command = format_restore_command(_choose_path(history, part), part.version.before_zxid, part.selection)
             command += " --delete-newer" * ("created" in part.counts)
             yield f"{_describe_command(row, part)}: {hints.rewrite_text(command)}"
+
+
+def _choose_path(history: ZnodeHistory, part: Row) -> str:
+    """A `--path` of exactly a request or a counter takes it back. So only an operator who has asked for that znode gets it."""
+    path = part.emptied_parent or part.version.path
+    is_known = any(find_reason_to_keep(path, action) for action in part.counts)
+    return parent_path(path) if is_known and path != history.path else path
 
 
 def _describe_command(row: Row, part: Row) -> str:

@@ -25,7 +25,7 @@ KNOWN_ZNODES = (
         "a request, which Kafka would carry out again",
     ),
     KnownZnodes(
-        re.compile("/overseer/(queue|queue-work|collection-queue-work)/[^/]+$"),
+        re.compile("/overseer/(queue|queue-work|collection-queue-work)/qn-[^/]+$"),
         REQUEST_ACTIONS,
         "a request, which Solr would carry out again",
     ),

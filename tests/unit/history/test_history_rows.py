@@ -507,6 +507,13 @@ def test_the_deletions_of_zkboot_delete_are_named(tmp_path: Path, marking: Trans
     assert "by zkboot delete, deleted 5 znodes" in lines[-2] and "To take that back" in lines[-1]
 
 
+def test_no_command_has_exactly_a_request_unless_the_history_is_that_of_the_request(tmp_path: Path) -> None:
+    queue = "/topics/overseer/queue"
+    logged = [*job(8, create("/topics/overseer"), create(queue), create(f"{queue}/qn-1")), *job(9, delete(f"{queue}/qn-1"))]
+    assert f"--path {queue} " in read_lines(tmp_path / "all", logged)[-1]
+    assert f"--path {queue}/qn-1 " in read_lines(tmp_path / "one", logged, path=f"{queue}/qn-1")[-1]
+
+
 def test_data_that_looks_like_a_mark_is_none(tmp_path: Path) -> None:
     assert "by zkboot" not in "".join(read_lines(tmp_path, [jute.set_data("/topics", b"/zkboot/restoring")]))
 
