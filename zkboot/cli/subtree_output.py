@@ -51,7 +51,7 @@ def format_comparison(comparison: SubtreeComparison) -> str:
         reason = "they have children that stay" if comparison.delete_newer else "--delete-newer deletes them"
         counts += f"; {len(plan.kept_paths)} came later and stay ({reason})"
     if comparison.conflicts:
-        counts += f"; {len(comparison.conflicts)} stay, because they were written again"
+        counts += f"; {len(comparison.conflicts)} not to touch, because of later writes"
     if comparison.stream_warning:
         lines.append(f"WARNING: {comparison.stream_warning}.")
     if expiring := next((change for change in comparison.kind_changes if change.may_expire), None):

@@ -251,7 +251,6 @@ class SessionChanges:
             elif now is None and (missing := former or only_as_parents.get(path) or streamed.get(path)):
                 znodes[path] = missing
                 conflicts.pop(path, None)
-        # The command of a conflict has exactly its path, and so would override `known_znodes`.
         open_conflicts = sorted(conflict for path, conflict in conflicts.items() if path not in self.exempt_paths)
         for path in (self.exempt_paths.keys() & znodes.keys()) - live.keys():  # it comes back with its last value
             del self.exempt_paths[path]
@@ -305,7 +304,9 @@ class SessionChanges:
         later_sessions = tuple({session: None for write in writes for session in write.later_sessions}) or (None,)
         sessions = tuple({session for write in writes for session in write.sessions})
         row_ends = (self._row_ends[session].zxid for session in later_sessions if session and session in self._row_ends)
-        until_zxid = 0 if later_change == OCCUPIED_BY_EPHEMERAL else max(row_ends, default=0)
+        # The command of a conflict has exactly its path, and so would override `known_znodes`.
+        has_no_command = later_change == OCCUPIED_BY_EPHEMERAL or find_reason_to_keep(path, "changed")
+        until_zxid = 0 if has_no_command else max(row_ends, default=0)
         return Conflict(path, later_change, later_sessions, sessions, min(write.first_zxid for write in writes), until_zxid)
 
 

@@ -646,6 +646,15 @@ def test_a_topic_that_is_created_again_stays_as_it_is(scene: Scene, creator: str
         assert (scene.read(), list(comparison.exempt_paths), comparison.conflicts) == (before, [topic], ())
 
 
+def test_no_advice_sets_a_counter_back(scene: Scene) -> None:
+    scene.create("controller_epoch")
+    scene.person.delete(f"{scene.top}/controller_epoch")
+    command = scene.type_command(scene.person.last_zxid)
+    scene.app.create(f"{scene.top}/controller_epoch", b"next")
+    comparison = scene.run(command)
+    assert comparison.conflicts and "zkboot restore" not in format_comparison(comparison) + scene.end
+
+
 def test_a_pattern_keeps_the_good_work_of_the_same_session(scene: Scene) -> None:
     top, person = scene.top, scene.person
     scene.create("a", "a/plan", "a/usage", "b", "b/plan", "b/usage", "c")
