@@ -10,7 +10,7 @@ from zkboot.cli.command_hints import HintRewriter
 from zkboot.history.printed_commands import format_restore_command
 from zkboot.history.reader import ZnodeHistory
 from zkboot.history.rows import Row, ZnodeVersion
-from zkboot.history.session_runs import TRANSIENT
+from zkboot.history.session_runs import REPLACED, TRANSIENT
 from zkboot.history.session_selection import format_session_id
 from zkboot.history.znode_paths import PROTECTED_PATHS, is_in_any_subtree
 from zkboot.subtree.known_znodes import find_reason_to_keep
@@ -20,6 +20,7 @@ from zkboot.zookeeper.file_formats.znode_tree import parent_path
 MAX_NAME_CHARACTERS = 200
 VERBS = {
     "deleted": "deleted",
+    REPLACED: "deleted and recreated",
     "changed": "overwrote",
     "ACLs changed": "changed the ACLs of",
     "created": "created",
@@ -61,9 +62,10 @@ def _describe_row(row: Row) -> str:
         return f"{when}  {writer or 'an unknown session'} {VERBS[first.action]} {path}"
     if row.znode_count == 1:
         return f"{when}  {_describe_writer(row)} {VERBS[next(iter(row.counts))]} {path}"
-    done = (f"{verb} {_count_znodes(count)}" for action, verb in VERBS.items() if (count := row.counts.get(action)))
+    *earlier, last = (f"{verb} {_count_znodes(count)}" for effect, verb in VERBS.items() if (count := row.counts.get(effect)))
+    done = f"{', '.join(earlier)} and {last}" if earlier else last
     duration = format_duration(abs(row.last_event.timestamp - first.timestamp))
-    return f"{when}  {_describe_writer(row)} {' and '.join(done)} in {path}, within {duration}"
+    return f"{when}  {_describe_writer(row)} {done} in {path}, within {duration}"
 
 
 def _describe_writer(row: Row) -> str:
@@ -110,7 +112,7 @@ def _choose_path(history: ZnodeHistory, part: Row) -> str:
 def _describe_command(row: Row, part: Row) -> str:
     if row.first_event.command == "restore":
         return "Only if that restore was wrong"
-    znodes = _count_znodes(part.znode_count - part.counts.get(TRANSIENT, 0))
+    znodes = _count_znodes(part.znode_count)
     extent = f" ({znodes}, from {format_time_with_ms(part.first_event.timestamp)} on)" if row.last_part else ""
     if part.only_deletes:
         return f"Only if what it created should not exist, this deletes it{extent}"

@@ -17,6 +17,7 @@ from zkboot.history.znode_events import ZnodeEvent
 
 MAX_PAUSE_SECONDS = 60.0
 TRANSIENT = "created and deleted"
+REPLACED = "deleted and created"
 NEW_EFFECTS = frozenset({"created", TRANSIENT})  # those on a znode that the run has not found
 
 
@@ -28,7 +29,7 @@ class Run:
     last: ZnodeEvent
     stretch: int  # the number of gaps in the stream before it; no run crosses a gap
     top: str  # the top of the smallest subtree that has all its znodes
-    effects: dict[str, str] = field(default_factory=dict)  # by path: the one action that its changes amount to, or TRANSIENT
+    effects: dict[str, str] = field(default_factory=dict)  # by path: what its changes amount to, mostly one action
     actions: tuple[str, ...] = ()  # each action that occurs in it
     later_sessions: tuple[int, ...] = ()  # those of a shell loop's further steps
     last_part: "Run | None" = None  # only if that is less than the whole run
@@ -49,7 +50,9 @@ class Run:
 def _combine(effect: str | None, action: str) -> str:
     if effect in NEW_EFFECTS:
         return TRANSIENT if action == "deleted" else "created"
-    return action if effect in (None, action) or action == "deleted" else "changed"
+    if effect in (None, action) or action == "deleted":
+        return action
+    return REPLACED if effect == REPLACED or (effect, action) == ("deleted", "created") else "changed"
 
 
 def _widen_top(top: str, path: str) -> str:

@@ -18,7 +18,9 @@ COMMAND_PATTERN = re.compile(
     r"restore --path '?(?P<path>[^ ']+)'? --before (?P<first>\w+)"
     r" --session (?P<ids>[^ :]+)(?::(?P<kind>\w+))? --until (?P<last>\w+)"
 )
-COUNT_PATTERN = re.compile(r"(created and then deleted|deleted|overwrote|changed the ACLs of|created) (?:(\d+) znodes?|'?/)")
+COUNT_PATTERN = re.compile(
+    r"(created and then deleted|deleted and recreated|deleted|overwrote|changed the ACLs of|created) (?:(\d+) znodes?|'?/)"
+)
 VERBS = {Op.DELETE: "deleted", Op.SET_DATA: "overwrote", Op.SET_ACL: "changed the ACLs of"}
 TRANSIENT = "created and then deleted"
 MAX_PAUSE_MS = 60_000
@@ -135,10 +137,13 @@ def count_effects(changes: Sequence[Change]) -> Counter[str]:
     for path in {change.write.path for change in changes}:
         own = [change for change in changes if change.write.path == path]
         ops = {change.write.op for change in own}
+        last_deletion = max((index for index, change in enumerate(own) if change.write.op is Op.DELETE), default=len(own))
         if own[0].write.op in CREATES:
             effects[TRANSIENT if own[-1].write.op is Op.DELETE else "created"] += 1
         elif own[-1].write.op is Op.DELETE:
             effects["deleted"] += 1
+        elif last_deletion < len(own) and own[last_deletion + 1].write.op in CREATES:
+            effects["deleted and recreated"] += 1
         else:
             effects[VERBS[Op.SET_ACL if ops == {Op.SET_ACL} else Op.SET_DATA]] += 1
     return effects
@@ -168,7 +173,7 @@ def _judge_offer(row: Row) -> None:
     is_said = (deletes, only_deletes) == ("delete" in row.offer, "this deletes it" in row.offer)
     require(is_said, "wrong row", f"`{row.offer}` stands before {effects}")
     if extent := re.search(r"\((\d+) znodes?, from (\S+) on\)", row.offer):
-        true = effects.total() - effects[TRANSIENT], format_time_with_ms(row.changes[0].state.time_ms / 1000)
+        true = effects.total(), format_time_with_ms(row.changes[0].state.time_ms / 1000)
         require((int(extent[1]), extent[2]) == true, "wrong row", f"{row.command} selects {true}")
 
 

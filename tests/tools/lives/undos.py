@@ -83,9 +83,10 @@ def _judge_undo(life: Life, row: Row, answer: Answer, start: State, tree: Tree) 
             require(is_gone or is_named or path in parents, "silent conflict", f"the new {path} stays")
         elif path not in start.tree and (branch := _find_deleted_branch(own[-1], since, row, start.tree)):
             life.counts["deleted branches"] += 1
-            require(result == MISSING, "wrong undo", f"{path} comes back, although a client has deleted {branch} since")
+            is_unseen = listed["stream_warning"] and path in tree
+            require(result == MISSING or is_unseen, "wrong undo", f"{path} comes back, although {branch} was deleted since")
             is_named = any(is_in_subtree(path, name) for name in listed["conflicts"]) or _was_undone(own[0], later, field)
-            require(is_named, "silent conflict", f"{path} stays deleted")
+            require(is_named or is_unseen, "silent conflict", f"{path} stays deleted")
         elif result != _read(own[0].found, field):
             life.counts["conflicts"] += 1
             has_other_writer = path in taken or any(_is_other_work(change, path, own) for change in since)
@@ -166,7 +167,8 @@ def _split_writes(writes: list[Change], row: Row) -> tuple[list[Change], list[Ch
     later: list[Change] = []
     for change in writes:
         if change in row.changes:
-            own = [change] if any(map(_is_work, later)) else [*own, change]
+            has_expired = own and own[-1].write.op is not Op.DELETE and change.write.op in CREATES
+            own = [change] if has_expired or any(map(_is_work, later)) else [*own, change]
             later = []
         else:
             later.append(change)

@@ -171,7 +171,7 @@ def test_a_row_says_when_who_for_how_long_and_what(tmp_path: Path) -> None:
     ]
     first = zxid_after(logged[:180])
     assert read_lines(tmp_path, logged)[-2:] == [
-        "2023-11-14T22:16:28.000Z  session 0x7 (open for 3 min) deleted 2 znodes and overwrote 1 znode"
+        "2023-11-14T22:16:28.000Z  session 0x7 (open for 3 min) deleted 2 znodes, overwrote 1 znode"
         " and changed the ACLs of 1 znode in /topics, within 3.0 s",
         f"  To take that back: zkboot restore --path /topics --before {first:#x} --session 0x7 --until {first + 3:#x}",
     ]
@@ -266,6 +266,16 @@ def test_one_command_takes_back_an_upload(tmp_path: Path, logged: list[Transacti
     last_line = read_lines(tmp_path, logged)[-1]
     assert list_taken_back([last_line], logged) == [logged]
     assert last_line.endswith(" --delete-newer") is deletes and ("delete the 1 znode that it created" in last_line) is deletes
+
+
+def test_a_row_says_that_it_has_deleted_a_znode_that_it_has_created_again(tmp_path: Path) -> None:
+    logged = [delete(CHILDREN[0]), delete(CHILDREN[1]), create(CHILDREN[0]), overwrite(CHILDREN[0])]
+    assert "deleted 1 znode and deleted and recreated 1 znode in /topics" in read_lines(tmp_path, logged)[-5]
+
+
+def test_a_last_part_counts_no_more_znodes_than_its_row(tmp_path: Path) -> None:
+    logged = [create("/topics/request"), delete(CHILDREN[0]), delete("/topics/request")]
+    assert re.findall(r"\((\d+) znodes?, from", "".join(read_lines(tmp_path, logged))) == ["2", "2"]
 
 
 def test_a_session_that_has_deleted_its_own_znodes_gets_only_the_command_that_brings_them_back(tmp_path: Path) -> None:
