@@ -8,6 +8,7 @@ from zkboot.backup.repository import BackupRepository
 from zkboot.errors import DamagedData
 from zkboot.history import past_znodes
 from zkboot.history.session_selection import format_session_id
+from zkboot.history.znode_paths import is_in_any_subtree
 from zkboot.operator.preconditions import CommandRefused
 from zkboot.stream.point_in_time import LATEST
 from zkboot.subtree.diff import ZnodesByPath
@@ -67,6 +68,7 @@ def find_kind_changes(
         path: znode.stat.czxid
         for path, znode in current.items()
         if path in past and past[path].kind != "ephemeral" and past[path].stat.czxid != znode.stat.czxid
+        if is_in_any_subtree(path, [top])
     }
     newest = read_newest(top, max(recreated.values())) if recreated else {}
     for path, czxid in sorted(recreated.items()):
