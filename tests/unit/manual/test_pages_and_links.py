@@ -15,6 +15,7 @@ RELEASED = (
     "acls.md",
     "adoption.md",
     "after-lost-writes.md",
+    "after-lost-writes.md#after-an-undo",
     "alarms.md#auth-problem",
     "alarms.md#boot-failed",
     "alarms.md#cannot-leave",
@@ -44,6 +45,7 @@ RELEASED = (
     "backup-and-recovery.md#choose-the-row",
     "backup-and-recovery.md#if-the-history-is-not-clear",
     "backup-and-recovery.md#move-a-subtree-back-in-time",
+    "backup-and-recovery.md#what-comes-back",
     "clients.md",
     "clients.md#addresses-change",
     "clients.md#choose-the-connect-string",
@@ -76,12 +78,14 @@ RELEASED = (
     "operations.md#alarms",
     "operations.md#upgrade",
     "region-lost.md",
+    "rehearsals-and-moves.md",
     "rehearsals-and-moves.md#if-the-move-is-not-proved",
     "rehearsals-and-moves.md#move-back",
     "rehearsals-and-moves.md#rehearse",
     "rehearsals-and-moves.md#two-clusters-have-one-dns-name",
     "rehearsals-and-moves.md#which-cluster-is-active",
     "remote.md",
+    "remote.md#getting-onto-an-instance",
     "revoking-access.md#a-key-was-stolen",
     "security.md",
     "security.md#a-key-was-stolen",
@@ -104,6 +108,7 @@ RELEASED = (
     "troubleshooting.md#writes-are-slow",
     "troubleshooting.md#zkboot-was-copied",
     "uninstall.md",
+    "volume-snapshots.md",
 )
 
 

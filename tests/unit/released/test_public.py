@@ -10,13 +10,7 @@ import pytest
 from tests.unit.released.public import RELEASED_LIST, ROOT, lost, public
 
 # What was changed or removed since that release, each with the words in which the changelog tells users what to do.
-ANNOUNCED_CHANGES: dict[str, str] = {
-    "settings ensemble.require_lossless default: False, now True": "`require_lossless = false`",
-    "terraform outputs java_connect_string": "Replace the output `java_connect_string`",
-    "json keys noted": "in place of `noted`",
-    "json keys taken": "in place of `taken`",
-    "json keys held": "in place of `held`",
-}
+ANNOUNCED_CHANGES: dict[str, str] = {}
 
 
 def test_nothing_public_was_lost():
