@@ -12,9 +12,9 @@ from tests.lab import ensemble
 from tests.lab.errors import NotPossibleHere
 from tests.lab.former_release import unpack_former_node
 from tests.lab.region import Region
+from tests.tools.apps import mistakes
 from tests.tools.apps.faults import FAULTS, three
 from tests.tools.apps.libraries import CuratorDefaults, Kazoo
-from tests.tools.apps.mistakes import find_undo, read_steps
 from tests.tools.apps.program import Failed, Place, Program, built
 from tests.tools.apps.run import Busy, Cell, experienced, hosts_file, play
 from zkboot.zookeeper.protocol import ensemble_requests
@@ -76,18 +76,23 @@ def test_a_program_that_exits_without_its_session_is_restarted_only_then(tmp_pat
     assert program.starts == 1 + is_lost
 
 
-def test_the_undo_is_the_only_command_of_the_mistakes_session() -> None:
-    row = "  To take that back: zkboot restore --path /kafka --before 0x5 --session {} --until 0x7\n"
-    history = "".join(map(row.format, ("0xa1", "0xa", "0xb", "0xb")))
-    assert " ".join(find_undo(history, 0xA)) == "restore --path /kafka --before 0x5 --session 0xa --until 0x7"
-    for session in (0xB, 0xC):
-        with pytest.raises(Failed):
-            find_undo(history, session)
+def test_the_undo_is_the_earliest_command_of_the_mistakes_session() -> None:
+    row = "  To take that back: zkboot restore --path /kafka --before {} --session {} --until 0x17\n"
+    history = "".join(row.format(*flags) for flags in (("0x1", "0xa1"), ("0x10", "0xa"), ("0x5", "0xa"), ("0x2", "0xb")))
+    assert mistakes.find_undo(history, 0xA) == "zkboot restore --path /kafka --before 0x5 --session 0xa --until 0x17"
+    with pytest.raises(Failed):
+        mistakes.find_undo(history, 0xC)
 
 
-@pytest.mark.parametrize(("application", "count"), [("kafka", 3), ("solr", 1), ("clickhouse", 1)])
-def test_the_manual_has_the_steps_that_the_stories_type_after_an_undo(application: str, count: int) -> None:
-    assert ["orders" in line for line in read_steps(application)] == [True] * count
+@pytest.mark.parametrize(
+    ("section", "count"), [(mistakes.KAFKA_NOTICES, 3), (mistakes.SOLR_RELOAD, 1), (mistakes.CLICKHOUSE_RESTART, 1)]
+)
+def test_the_manual_has_the_steps_that_the_stories_type_after_an_undo(section: str, count: int) -> None:
+    assert ["orders" in line for line in mistakes.read_steps(section)] == [True] * count
+
+
+def test_the_manual_has_the_step_for_a_topic_that_kafka_has_deleted() -> None:
+    assert mistakes.read_steps(mistakes.KAFKA_ELECTION) == ["delete /kafka/controller"]
 
 
 @pytest.mark.slow

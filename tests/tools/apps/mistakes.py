@@ -25,6 +25,10 @@ from tests.tools.apps.program import Failed
 from tests.tools.apps.servers import ORDERS, REPAIRS, ClickHouse, Kafka, Solr
 
 STEPS = "[steps](after-lost-writes.md#after-an-undo)"
+KAFKA_NOTICES, KAFKA_ELECTION = "a-setting-or-an-acl", "a-topic-that-kafka-has-deleted"
+SOLR_RELOAD, CLICKHOUSE_RESTART = "solr-after-an-undo", "clickhouse-after-an-undo"
+SMALL_MESSAGES = "max.message.bytes=1000"
+LARGE_MESSAGE = "x" * 2000
 
 
 class Operator(NamedTuple):
@@ -34,18 +38,43 @@ class Operator(NamedTuple):
     @contextmanager
     def mistake(self, path: str) -> Iterator[KazooClient]:
         """Yield a person's session. After the block, run the command that `zkboot history` has for that session."""
-        machine = self.zk.leader()
-        zkboot = partial(machine.zkboot, timeout=LONG_TIMEOUT_SECONDS)
-        with ensemble.client(machine.address, 30) as person:
+        since = self.write_mark()
+        with ensemble.client(self.zk.leader().address, 30) as person:
             session = person.client_id[0]
             yield person
-        with ensemble.client(machine.address) as client:
-            mark = client.create("/after-a-mistake-", sequence=True)
-        self.zk.wait_until(lambda: zkboot("history", mark).returncode == 0, "the bucket has the mistake", LONG_TIMEOUT_SECONDS)
-        history = zkboot("history", path, "--below", "--since", "2h ago").stdout
-        done = zkboot(*find_undo(history, session), *CONFIRM)
-        if done.returncode:
-            raise Failed(f"the undo below {path} has failed: {done.stdout}")
+        self.run(find_undo(self.read_history(path, since), session))
+
+    def find_undo_of_tool(self, path: str, since: int, action: str, damaged_path: str) -> str:
+        """Return the command for the row of the session that has first done this to the damaged znode."""
+        history = self.read_history(path, since)
+        if not (line := re.search(rf" {action} +{re.escape(damaged_path)} .*session (\w+)", history)):
+            raise Failed(f"history does not say who has {action} {damaged_path}: {history[-2000:]}")
+        return find_undo(history, int(line[1], 16))
+
+    def write_mark(self) -> int:
+        """Write a znode of no application, and return the zxid."""
+        with ensemble.client(self.zk.leader().address) as client:
+            return int(client.create("/mark-", sequence=True, include_data=True)[1].czxid)
+
+    def read_history(self, path: str, since: int) -> str:
+        """Return what `zkboot history` prints, once the bucket has all writes so far."""
+        mark = f"{self.write_mark():#x}"
+
+        def has_mark() -> bool:
+            return mark in self.type_command(f"zkboot history / --below --since {since:#x}").stdout
+
+        self.zk.wait_until(has_mark, "the bucket has the mistake", LONG_TIMEOUT_SECONDS)
+        return self.type_command(f"zkboot history {path} --below --since {since:#x}").stdout
+
+    def type_command(self, command: str, *flags: str) -> "subprocess.CompletedProcess[str]":
+        return self.zk.leader().zkboot(*shlex.split(command)[1:], *flags, timeout=LONG_TIMEOUT_SECONDS)
+
+    def run(self, undo: str) -> str:
+        """Type and confirm an undo, and return its output. Raises Failed unless it has worked."""
+        done = self.type_command(undo, *CONFIRM)
+        if done.returncode or "the undo has worked" not in done.stdout:
+            raise Failed(f"`{undo}` has failed: {done.stdout}")
+        return done.stdout
 
     def type_into_shell(self, line: str) -> None:
         """Type a line at the prompt of `zkCli.sh`."""
@@ -72,17 +101,17 @@ class Operator(NamedTuple):
         self.until(is_refused)
 
 
-def find_undo(history: str, session: int) -> list[str]:
-    """Return the arguments of the command in this session's row. Raises Failed unless there is exactly one."""
-    commands = re.findall(rf"zkboot (restore .* --session {session:#x} .*)", history)
-    if len(commands) != 1:
-        raise Failed(f"history has {len(commands)} commands for session {session:#x}: {history[-2000:]}")
-    return shlex.split(commands[0])
+def find_undo(history: str, session: int) -> str:
+    """Return the command that takes back all of this session's earliest row. Raises Failed if there is none."""
+    commands = re.findall(rf"(zkboot restore .* --before (\w+) --session {session:#x} .*)", history)
+    if not commands:
+        raise Failed(f"history has no command for session {session:#x}: {history[-2000:]}")
+    return str(min(commands, key=lambda command: int(command[1], 16))[0])
 
 
-def read_steps(application: str) -> list[str]:
-    """Return the lines that the manual lets an operator type after an undo. They are written for `orders`."""
-    return code_lines(read_section(REPAIRS, f"{application}-after-an-undo"))
+def read_steps(section: str) -> list[str]:
+    """Return the lines that a section of the manual lets an operator type after an undo. They are written for `orders`."""
+    return code_lines(read_section(REPAIRS, section))
 
 
 def allow_only(user: str) -> bytes:
@@ -108,19 +137,133 @@ def kafka_settings(kafka: Kafka, operator: Operator) -> None:
         operator.repeat(kafka.work)
         for topic, error in errors.items():
             operator.wait_for_error(error, partial(kafka.put, topic, "1"))
-    for topic, notice in zip(errors, read_steps("kafka"), strict=True):
+    for topic, notice in zip(errors, read_steps(KAFKA_NOTICES), strict=True):
         operator.type_into_shell(notice.replace(ORDERS, topic))
         operator.until(partial(kafka.put, topic, "1"))
 
 
-def kafka_topic(kafka: Kafka, operator: Operator) -> None:
-    """A topic's znodes are deleted. It takes messages all the same."""
+def run_kafka_topics(kafka: Kafka, flags: str) -> None:
+    """Run `kafka-topics.sh`."""
+    kafka.run_tool("org.apache.kafka.tools.TopicCommand", "--bootstrap-server", kafka.bootstrap_servers, *flags.split())
+
+
+def run_kafka_configs(kafka: Kafka, flags: str) -> None:
+    """Run `kafka-configs.sh`."""
+    kafka.run_tool("kafka.admin.ConfigCommand", "--bootstrap-server", kafka.bootstrap_servers, *flags.split())
+
+
+def restart_brokers_in_turn(kafka: Kafka, operator: Operator) -> None:
+    def has_caught_up() -> None:
+        with kafka.place.operator() as client:
+            if len(json.loads(client.get(f"/kafka/brokers/topics/{ORDERS}/partitions/0/state")[0])["isr"]) < 2:
+                raise Failed("a replica has not caught up")
+
+    for number in range(2):
+        operator.until(has_caught_up)
+        operator.until(partial(kafka.restart_broker, number))
+    operator.until(has_caught_up)
+
+
+def notify_brokers(operator: Operator, entity_path: str) -> None:
+    operator.type_into_shell(read_steps(KAFKA_NOTICES)[0].replace(f"topics/{ORDERS}", entity_path))
+
+
+def elect_controller(operator: Operator) -> None:
+    (step,) = read_steps(KAFKA_ELECTION)
+    operator.type_into_shell(step)
+
+
+def kafka_default_setting(kafka: Kafka, operator: Operator) -> None:
+    """Kafka's tool gives all brokers a wrong default. That creates a znode, which the undo deletes."""
+    since, entity_path = operator.write_mark(), "brokers/<default>"
+    run_kafka_configs(kafka, "--alter --entity-type brokers --entity-default --add-config message.max.bytes=1000")
+    send_large_message = partial(kafka.put, ORDERS, LARGE_MESSAGE)
+    operator.wait_for_error("RecordTooLarge", send_large_message)
+    operator.run(operator.find_undo_of_tool("/kafka", since, "created", f"/kafka/config/{entity_path}"))
+    operator.wait_for_error("RecordTooLarge", send_large_message)
+    notify_brokers(operator, entity_path)
+    operator.until(send_large_message)
+
+
+def kafka_watched_parent(kafka: Kafka, operator: Operator) -> None:
+    """All settings are deleted, with the znode on which the brokers wait for notices. Later settings must apply again."""
+    operator.until(partial(kafka.ensure, "later"))
     with operator.mistake("/kafka") as person:
+        person.delete("/kafka/config", recursive=True)
+    restart_brokers_in_turn(kafka, operator)
+    run_kafka_configs(kafka, f"--alter --entity-type topics --entity-name later --add-config {SMALL_MESSAGES}")
+    operator.wait_for_error("RecordTooLarge", partial(kafka.put, "later", LARGE_MESSAGE))
+
+
+def kafka_topic_znodes(kafka: Kafka, operator: Operator) -> None:
+    """A topic's znodes are deleted. It needs no step, also not for its next changes of leader."""
+    with operator.mistake("/kafka") as person:
+        if not person.exists(f"/kafka/brokers/topics/{ORDERS}/partitions/0/state").version:
+            raise Failed("the partition has never changed its state, so the undo has no version to bring back")
         person.delete(f"/kafka/brokers/topics/{ORDERS}", recursive=True)
         operator.repeat(kafka.work)
         operator.until(kafka.change)
-    operator.until(kafka.restart)
     operator.repeat(kafka.work)
+    restart_brokers_in_turn(kafka, operator)
+    operator.repeat(kafka.work)
+
+
+def delete_topic(kafka: Kafka, operator: Operator, topic: str) -> Callable[[], str]:
+    """Create a topic with a setting, and delete it with Kafka's tool. Return a function that finds the undo."""
+
+    def is_deleted() -> None:
+        with kafka.place.operator() as client:
+            if client.exists(f"/kafka/admin/delete_topics/{topic}"):
+                raise Failed(f"Kafka has not deleted {topic}")
+
+    run_kafka_topics(kafka, f"--create --topic {topic} --config {SMALL_MESSAGES}")
+    operator.until(partial(kafka.put, topic, "before"))
+    since = operator.write_mark()
+    run_kafka_topics(kafka, f"--delete --topic {topic}")
+    operator.until(is_deleted)
+    return partial(operator.find_undo_of_tool, "/kafka", since, "deleted", f"/kafka/brokers/topics/{topic}")
+
+
+def require_messages(kafka: Kafka, operator: Operator, topic: str, *expected: str) -> None:
+    """Require that the topic has these messages, and takes another one."""
+
+    def check() -> None:
+        kafka.put(topic, "last")
+        if missing := {*expected, "last"} - set(kafka.items(topic)):
+            raise Failed(f"{topic} lacks the messages {', '.join(missing)}")
+
+    operator.until(check)
+
+
+def kafka_deleted_topic(kafka: Kafka, operator: Operator) -> None:
+    """Kafka's tool deletes a topic. The controller's row also has the creation of another topic, which must stay."""
+    find_command = delete_topic(kafka, operator, "deleted")
+    operator.until(partial(kafka.ensure, "unrelated"))
+    operator.until(partial(kafka.put, "unrelated", "kept"))
+    operator.run(find_command())
+    operator.wait_for_error("not present in metadata", partial(kafka.put, "deleted", "early"))
+    elect_controller(operator)
+    require_messages(kafka, operator, "deleted")
+    require_messages(kafka, operator, "unrelated", "kept")
+    operator.wait_for_error("RecordTooLarge", partial(kafka.put, "deleted", LARGE_MESSAGE))
+
+
+def kafka_topic_created_again(kafka: Kafka, operator: Operator) -> None:
+    """Kafka's tool deletes a topic, and a producer creates it again. It keeps its new messages, and gets its former setting.
+
+    Any broker may create the topic. If that is not the controller, the setting is a conflict with a command of its own.
+    """
+    find_command = delete_topic(kafka, operator, "again")
+    operator.until(partial(kafka.put, "again", LARGE_MESSAGE))
+    done = operator.type_command(find_command(), *CONFIRM)
+    if "leave alone /kafka/brokers/topics/again " not in done.stdout:
+        raise Failed(f"the undo does not name the new topic: {done.stdout}")
+    if conflict := re.search("do not touch /kafka/config/topics/again .*`(.*)`", done.stdout):
+        operator.run(conflict[1])
+    notify_brokers(operator, "topics/again")
+    operator.wait_for_error("RecordTooLarge", partial(kafka.put, "again", LARGE_MESSAGE))
+    restart_brokers_in_turn(kafka, operator)  # only now would the brokers notice a wrong id of the topic
+    require_messages(kafka, operator, "again", LARGE_MESSAGE)
 
 
 def solr_settings(solr: Solr, operator: Operator) -> None:
@@ -140,10 +283,41 @@ def solr_settings(solr: Solr, operator: Operator) -> None:
         operator.repeat(solr.work)
         operator.wait_for_error("404", partial(solr.put, "shop", "1"))
         operator.wait_for_error("404", solr.items)
-    (reload,) = read_steps("solr")
+    (reload,) = read_steps(SOLR_RELOAD)
     operator.until(partial(solr.post, reload))
     operator.until(partial(solr.put, "shop", "1"))
     operator.until(solr.items)
+
+
+def solr_upload(solr: Solr, operator: Operator) -> None:
+    """Solr's tool uploads the wrong folder. It overwrites each file, and adds some. One new file hides all documents."""
+    configset, folder = "/solr/configs/plain", solr.folder / "staging/conf"
+    handler = {"name": "/select", "class": "solr.SearchHandler", "appends": {"fq": "id:staging"}}
+
+    def read_files() -> dict[str, bytes]:
+        with solr.place.operator() as client:
+            return {name: client.get(f"{configset}/{name}")[0] for name in client.get_children(configset)}
+
+    def check_documents() -> None:
+        if faults := list(solr.faults()):
+            raise Failed(faults[0])
+
+    right = read_files()
+    wrong = {name: data + b"<!-- staging -->" for name, data in right.items()}
+    wrong |= {"configoverlay.json": json.dumps({"requestHandler": {"/select": handler}}).encode(), "lang/stopwords.txt": b"the"}
+    for name, data in wrong.items():
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_bytes(data)
+    since, (reload,) = operator.write_mark(), read_steps(SOLR_RELOAD)
+    upload = ("zk", "upconfig", "-n", "plain", "-d", str(folder), "-z", f"{solr.place.connect_string}/solr")
+    solr.run_tool(f"-Dsolr.install.dir={solr.folder}", "org.apache.solr.cli.SolrCLI", *upload)
+    operator.until(partial(solr.post, reload))
+    operator.wait_for_error("items are missing", check_documents)
+    output = operator.run(operator.find_undo_of_tool("/solr", since, "changed", f"{configset}/schema.xml"))
+    if f"{configset} is back" not in output or read_files() != right:
+        raise Failed(f"a part of the upload stays: {output}")
+    operator.until(partial(solr.post, reload))
+    operator.until(check_documents)
 
 
 def clickhouse_table(clickhouse: ClickHouse, operator: Operator) -> None:
@@ -168,13 +342,21 @@ def clickhouse_table(clickhouse: ClickHouse, operator: Operator) -> None:
         operator.until(partial(person.delete, table, recursive=True))
         operator.wait_for_error("No node", clickhouse.work)
         operator.until(partial(clickhouse.put, "payments", "1"))
-    operator.until(lambda: [clickhouse.post("/", statement) for statement in read_steps("clickhouse")])
+    operator.wait_for_error("not active", check)
+    operator.until(lambda: [clickhouse.post("/", statement) for statement in read_steps(CLICKHOUSE_RESTART)])
     operator.until(partial(clickhouse.put, "payments", "2"))
     operator.until(check)
 
 
 STORIES: dict[str, tuple[Callable[[Any, Operator], None], ...]] = {
-    Kafka.name: (kafka_settings, kafka_topic),
-    Solr.name: (solr_settings,),
+    Kafka.name: (
+        kafka_settings,
+        kafka_default_setting,
+        kafka_watched_parent,
+        kafka_topic_znodes,
+        kafka_deleted_topic,
+        kafka_topic_created_again,
+    ),
+    Solr.name: (solr_settings, solr_upload),
     ClickHouse.name: (clickhouse_table,),
 }

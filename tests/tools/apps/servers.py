@@ -7,7 +7,7 @@ import subprocess
 import sys
 from abc import abstractmethod
 from collections.abc import Iterator
-from contextlib import closing
+from contextlib import closing, suppress
 from http.client import HTTPConnection, HTTPException
 from string import Template
 
@@ -18,6 +18,7 @@ from tests.lab.manual import code_blocks
 from tests.tools.apps.program import SOURCES, Failed, Place, Program, ask, free_ports
 
 ORDERS = "orders"
+TOOL_SECONDS = 180
 REPAIRS = CHECKOUT / "docs/after-lost-writes.md"
 
 
@@ -64,6 +65,13 @@ class Store(Program):
         if missing := self._acknowledged - set(self.items()):
             yield f"{len(missing)} of {len(self._acknowledged)} acknowledged items are missing"
 
+    def run_tool(self, *arguments: str) -> None:
+        """Run a command-line tool of the application, which is a Java class. Raises Failed."""
+        with suppress(subprocess.TimeoutExpired):
+            if self.java(*arguments).wait(TOOL_SECONDS) == 0:
+                return
+        raise Failed(f"`{' '.join(arguments)}` has failed: see {self.folder / 'log'}")
+
     def post(self, path: str, body: str = "") -> str:
         try:
             with closing(HTTPConnection("127.0.0.1", self.ports[0], timeout=60)) as connection:
@@ -91,19 +99,34 @@ class Kafka(Store):
                 "listeners": f"PLAINTEXT://127.0.0.1:{port}",
                 "log.dirs": f"broker-{number}",
                 "zookeeper.connect": f"{self.place.connect_string}/kafka",
-                "auto.create.topics.enable": "false",
+                "default.replication.factor": 2,  # of a topic that a producer creates
                 "log.cleaner.enable": "false",
                 "authorizer.class.name": "kafka.security.authorizer.AclAuthorizer",
                 "allow.everyone.if.no.acl.found": "true",
             }
             (self.folder / f"{number}.properties").write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
-            self.java(*self.flags, "kafka.Kafka", f"{number}.properties")
-        brokers = ",".join(f"127.0.0.1:{port}" for port in self.ports[:2])
-        self._client = self.java("-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "Client", brokers, asked=True)
+        self._brokers = [self._start_broker(number) for number in range(2)]
+        self._client = self.java("-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "Client", self.bootstrap_servers, asked=True)
+
+    def _start_broker(self, number: int) -> "subprocess.Popen[str]":
+        return self.java(*self.flags, "kafka.Kafka", f"{number}.properties")
+
+    @property
+    def bootstrap_servers(self) -> str:
+        return ",".join(f"127.0.0.1:{port}" for port in self.ports[:2])
 
     def restart(self) -> None:
         self.stop()
         self.start()
+
+    def restart_broker(self, number: int) -> None:
+        """Shut one broker down in order, so that it hands its partitions over, and start it again."""
+        self._brokers[number].terminate()
+        try:
+            self._brokers[number].wait(TOOL_SECONDS)
+        except subprocess.TimeoutExpired:
+            raise Failed(f"broker {number} does not shut down") from None
+        self._brokers[number] = self._start_broker(number)
 
     def create(self, table: str) -> None:
         ask(self._client, f"create {table}")
@@ -111,8 +134,8 @@ class Kafka(Store):
     def put(self, table: str, item: str) -> None:
         ask(self._client, f"send {table} {item}")
 
-    def items(self) -> list[str]:
-        return ask(self._client, f"read {ORDERS}")
+    def items(self, topic: str = ORDERS) -> list[str]:
+        return ask(self._client, f"read {topic}")
 
     def mend(self) -> None:
         (script,) = code_blocks(REPAIRS.read_text(), "python")
