@@ -67,6 +67,7 @@ class AclChange(NamedTuple):
     past: tuple[Acl, ...]
     current: tuple[Acl, ...]
     version: int
+    czxid: int = 0  # of the live znode; 0 if this restore creates it
 
 
 class CounterAdvance(NamedTuple):
@@ -129,7 +130,9 @@ def plan_subtree_restore(
         creations=tuple(PlannedChange(path, durable_past[path], None) for path in sorted(durable_past.keys() - current.keys())),
         data_changes=tuple(PlannedChange(path, old, new) for path, old, new in in_both if old.data_or_none != new.data_or_none),
         acl_changes=tuple(
-            AclChange(path, old.acl, new.acl, new.stat.aversion) for path, old, new in in_both if set(old.acl) != set(new.acl)
+            AclChange(path, old.acl, new.acl, new.stat.aversion, new.stat.czxid)
+            for path, old, new in in_both
+            if set(old.acl) != set(new.acl)
         ),
         deletions=tuple(PlannedChange(path, None, current[path]) for path in reversed(newer) if path not in kept),
         counter_advances=tuple(find_counters_to_advance(durable_past, current)),

@@ -205,6 +205,14 @@ def find_overtaken_paths(session: Session, changes: Sequence[PlannedChange]) -> 
     return overtaken
 
 
+def require_same_znode(session: Session, path: str, czxid: int) -> None:
+    """Raise Overtaken if a client has deleted the znode and created it again. The new znode's ACLs can have the same version."""
+    session.reset_deadline()
+    stat = session.await_result(session.client.exists_async(path))
+    if stat and stat.czxid != czxid:
+        raise _translate_error_code(path, exceptions.NodeExistsError.code)
+
+
 def set_acls(session: Session, path: str, acls: Sequence[Acl], version: int) -> None:
     """Give a live znode these ACLs. Raises Overtaken if the znode is gone, or if its ACLs do not have this version."""
     session.reset_deadline()

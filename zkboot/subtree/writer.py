@@ -80,6 +80,7 @@ class PlanWriter:
     def _write_acls(self, session: Session) -> Iterator[int]:
         for acls in self._plan.acl_changes:
             with self._skip_if_overtaken(acls.path):
+                live_znodes.require_same_znode(session, acls.path, acls.czxid)
                 live_znodes.set_acls(session, acls.path, acls.past, acls.version)
                 yield 1
 

@@ -61,7 +61,7 @@ def test_an_acl_that_a_client_has_changed_meanwhile_is_not_overwritten(counters:
         if version not in (-1, 4):
             raise BadVersionError
 
-    client = SimpleNamespace(set_acls_async=set_acls)
+    client = SimpleNamespace(set_acls_async=set_acls, exists_async=lambda path: None)
     session: Any = SimpleNamespace(client=client, reset_deadline=lambda: None, await_result=lambda result: result)
     past = (Acl(31, "world", "anyone"),)
     plan = SubtreePlan((), (), (AclChange("/a", past, remove_create_permission(past), version=3),), (), counters, ())
