@@ -67,9 +67,12 @@ def test_a_mistake_that_the_sample_lacks_is_undone(seed: int) -> None:
     assert not outcome.violation, "\n".join(outcome.story)
 
 
-@pytest.mark.parametrize("seed", (144, 162))
-def test_a_parent_that_comes_and_goes_is_no_conflict(seed: int) -> None:
-    """The server deletes it after a client has done so (144), or a restore creates it again, blocked at first (162)."""
+@pytest.mark.parametrize("seed", (144, 162, 50717))
+def test_a_znode_that_comes_and_goes_keeps_every_rule(seed: int) -> None:
+    """The server deletes it after a client has done so (144), or a restore creates it again, blocked at first (162).
+
+    Or a client replaces it between the undo's comparison and the write of its ACLs (50717).
+    """
     outcome = play(Plot(Shape(), (Step(mistakes.undo_by_rows, seed),)))
     assert not outcome.violation, "\n".join(outcome.story)
 

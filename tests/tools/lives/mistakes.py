@@ -325,7 +325,9 @@ def _run_rows_in_a_race(life: Life, random: Random, chosen: list[Row], applicati
         if finish := FINISH_PATTERN.search(answer.text):
             life.counts["unfinished undos"] += 1
             _run_row(life, row._replace(command=finish[1]))
-            cluster.ship()
+        elif UNKNOWN_WRITER in answer.text.rpartition(" to delete")[2]:
+            _run_row(life, row)
+        cluster.ship()
     life.counts["undone mistakes"] += 1
     _judge_tree(cluster.state, chosen, applications)
 
