@@ -51,6 +51,8 @@ def describe_later_writes(comparison: SubtreeComparison, request: UndoRequest) -
     facts = (
         f"{_count(len(conflicts))} left as {describe_later_writers(conflicts)} wrote {'it' if len(conflicts) == 1 else 'them'}"
     )
+    if any(None in conflict.later_sessions for conflict in conflicts):
+        facts += ". When the stream has those writes, the same undo may restore more"
     if command := format_wider_undo(conflicts, request.selection):
         return f"{facts}. That may be good work. Only if it is wrong too, take back all their changes there with `{command}`"
     return f"{facts}. `{format_history_command(comparison.path)} --below` shows those changes"

@@ -67,6 +67,7 @@ class SessionChanges:
         self._needed_parents: set[str] = set()  # the ancestors of the znodes that the selected sessions have deleted
         self._emptied_paths: set[str] = set()  # those of them that the server has deleted
         self._deleter_by_parent: dict[str, int] = {}  # those of them that another client has deleted
+        self._replaced_parents: set[str] = set()  # those of these that a client has then created again
         # The parents that may come back, as anybody has last deleted them, but without the selected writes.
         self._deleted_parents: dict[str, Znode] = {}
         self._row_ends: dict[int, TransactionHeader] = {}  # of the sessions that have written a selected znode later
@@ -105,6 +106,8 @@ class SessionChanges:
                 if old and old.stat.ephemeral_owner != header.session:
                     self.deleted_ephemerals[path] = old
                 return
+        if old is None and path in self._deleter_by_parent:
+            (self._replaced_parents.discard if is_restore or is_selected else self._replaced_parents.add)(path)
         has_expired = header.kind == DELETE_CONTAINER
         # Without the selected deletions, such a container would have kept a child.
         is_emptied = has_expired and path in self._needed_parents and path not in self._deleted_parents
@@ -285,18 +288,22 @@ class SessionChanges:
             if now := live.get(path):
                 if now.kind == "ephemeral":
                     deleters[path] = now.stat.ephemeral_owner
+                elif now.data and path in self._replaced_parents and path in self._deleter_by_parent:
+                    deleters[path] = self._deleter_by_parent[path]  # a new job of the same name must not get the old children
             elif path in self._deleter_by_parent:
                 deleters[path] = self._deleter_by_parent[path]
             elif path in streamed and streamed[path].kind == "persistent":
                 deleters[path] = None
         writes_by_top: dict[str, list[_Write]] = {}
         for path in list(znodes) if deleters else ():
-            if deleted := [name for name in (path, *list_ancestors([path])) if name in deleters]:
+            deleted = [name for name in (path, *list_ancestors([path])) if name in deleters]
+            if deleted and path not in live:
                 del znodes[path]
                 write = self._data.get(path) or self._acls[path]
                 writes_by_top.setdefault(deleted[-1], []).append(write._replace(later_sessions=tuple(map(deleters.get, deleted))))
+        occupied = {top for top in writes_by_top if top in live and live[top].kind == "ephemeral"}
         return {
-            top: self._make_conflict(top, OCCUPIED_BY_EPHEMERAL if top in live else "deleted with its branch", writes)
+            top: self._make_conflict(top, OCCUPIED_BY_EPHEMERAL if top in occupied else "deleted with its branch", writes)
             for top, writes in writes_by_top.items()
         }
 

@@ -379,6 +379,19 @@ def test_a_branch_whose_parent_another_client_has_deleted_stays_deleted_until_th
     assert scene.read() == before and "is back" in scene.end
 
 
+def test_a_new_job_of_the_same_name_does_not_get_the_old_jobs_children(scene: Scene) -> None:
+    scene.create("job", "job/options", "locks", "locks/settings")
+    command = scene.type_command(scene.app.last_zxid + 1)
+    for name, child, data in (("job", "options", b"new"), ("locks", "settings", b"")):
+        scene.person.delete(f"{scene.top}/{name}/{child}")
+        scene.app.delete(f"{scene.top}/{name}")
+        scene.app.create(f"{scene.top}/{name}", data)
+    assert [conflict.path for conflict in scene.run(command).conflicts] == [f"{scene.top}/job"]
+    assert scene.read() == {"job": b"new", "locks": b"", "locks/settings": b"old"}
+    scene.run_next_command()
+    assert scene.read()["job"] == scene.read()["job/options"] == b"old"
+
+
 def test_two_wrong_writes_are_undone_one_after_the_other(scene: Scene) -> None:
     scene.create("a")
     zxids = [scene.person.set(f"{scene.top}/a", data).mzxid for data in (b"wrong", b"worse")]
