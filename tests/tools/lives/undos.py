@@ -129,14 +129,28 @@ def _has_replaced_other_work(row: Row, path: str, since: list[Change]) -> bool:
 
 
 def _find_deleted_branch(own: Change, since: list[Change], row: Row, tree: Tree) -> str:
-    """Return a parent that is missing because another client has deleted it after this change of the row; "" if there is none."""
-    path = own.write.path
-    last_writes = {change.write.path: change for change in since[since.index(own) :]}
-    deletions = (
-        change for name, change in last_writes.items() if name != path and name not in tree and is_in_subtree(path, name)
-    )
-    by_others = (change for change in deletions if change not in row.changes and not is_restore(change.state))
-    return min((change.write.path for change in by_others if change.write.op is Op.DELETE), default="")
+    """Return a parent that another client has deleted after this change of the row; "" if there is none.
+
+    The parent must still be missing, or a client must have put a znode with its own data in that place.
+    """
+    path, later = own.write.path, since[since.index(own) :]
+    for parent in sorted({write.path for _, write in later if write.path != path and is_in_subtree(path, write.path)}):
+        writes = [change for change in later if change.write.path == parent]
+        start = max((index for index, change in enumerate(writes) if change.write.op in DELETES), default=len(writes))
+        by_others = [change for change in writes[start:] if change not in row.changes and not is_restore(change.state)]
+        if not by_others or by_others[0] is not writes[start] or writes[start].write.op is not Op.DELETE:
+            continue
+        has_own_data = any(write.data for _, write in by_others[1:] if write.op is not Op.SET_ACL)
+        if parent not in tree or (tree[parent].data and has_own_data and writes[start + 1] in by_others):
+            return parent
+    return ""
+
+
+def list_paths_below_replaced_parents(row: Row, end: State) -> set[str]:
+    """Return the row's znodes that stay deleted, because a client has put a new znode in the place of a parent."""
+    since = _list_lasting_changes(end, row.changes[0].state.zxid)
+    missing = (change for change in row.changes if change.write.path not in end.tree and change in since)
+    return {change.write.path for change in missing if _find_deleted_branch(change, since, row, end.tree) in end.tree}
 
 
 def _was_undone(first: Change, later: list[Change], field: str) -> bool:
