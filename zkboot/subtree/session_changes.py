@@ -108,6 +108,8 @@ class SessionChanges:
                 return
         if old is None and path in self._deleter_by_parent:
             (self._replaced_parents.discard if is_restore or is_selected else self._replaced_parents.add)(path)
+        elif is_restore and old and new and new.data and not old.data:  # the former data is back in an empty parent
+            self._replaced_parents.discard(path)
         has_expired = header.kind == DELETE_CONTAINER
         # Without the selected deletions, such a container would have kept a child.
         is_emptied = has_expired and path in self._needed_parents and path not in self._deleted_parents
