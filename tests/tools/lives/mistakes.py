@@ -362,11 +362,12 @@ def _judge_tree(end: State, chosen: list[Row], applications: Applications) -> No
     damaged = {write.path for row in chosen for _, write in row.changes}
     for path in {write.path for write in writes if write.op is Op.DELETE_CONTAINER} & alone.keys() & tree.keys() & damaged:
         undecided[path] = alone[path]
+    for path in {path for row in chosen for path in undos.list_paths_below_replaced_parents(row, end)}:
+        alone.pop(path, None)
     differences = undos.list_differences(_select_lasting(tree | undecided, alone), _select_lasting(alone, alone))
-    excused = applications.undecided_paths.union(*(undos.list_paths_below_replaced_parents(row, end) for row in chosen))
-    differences = [path for path in differences if path not in excused]
+    differences = [path for path in differences if path not in applications.undecided_paths]
     require(not differences, "wrong undo", f"without the mistake, {differences} would be otherwise")
-    if QUEUE in tree and QUEUE not in excused and applications.drawn_numbers:
+    if QUEUE in tree and QUEUE not in applications.undecided_paths and applications.drawn_numbers:
         counter = tree[QUEUE].counter
         require(counter > max(applications.drawn_numbers), "number drawn twice", f"{QUEUE} gives out {counter} again")
 
