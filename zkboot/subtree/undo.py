@@ -84,6 +84,8 @@ class Undo:
             except ZkbootError as error:
                 log(f"the comparison has failed: {error.problem.removesuffix(': nothing was done')}")
                 break
+            if self.comparison.stream_warning:  # a znode that this run has created, and a client has deleted, would come back
+                break
         self.comparison = self.comparison._replace(lost_versions=lost_versions, skipped_paths=tuple(sorted(skipped_paths)))
 
     def _write_plan(self, session: Session, log: Callable[[str], None], has_written: bool) -> set[str]:
