@@ -22,7 +22,7 @@ from tests.lab.settings import SMALL_JVM_FLAGS
 from tests.lab.stream import STREAMS_PREFIX, MemoryBucket, back_up_data_dir, make_repository, read_log_entries, upload_segments
 from zkboot.backup import progress
 from zkboot.backup.store import ObjectListing
-from zkboot.cli import subtree_output
+from zkboot.cli import subtree_command, subtree_output
 from zkboot.cli.command_hints import HintRewriter
 from zkboot.cli.history_output import format_history
 from zkboot.cli.parser import parse_command_line
@@ -33,6 +33,7 @@ from zkboot.errors import EndedBySignal, UnknownFact, UsageError, ZkbootError
 from zkboot.history.reader import read_znode_history
 from zkboot.history.restore_point_parser import parse_restore_point
 from zkboot.operator.preconditions import CommandRefused
+from zkboot.settings.keys import Aws, Settings
 from zkboot.subtree import deletion, live_znodes, planner, reversal, stream_wait, undo
 from zkboot.subtree.diff import THROWAWAY_CHILD, PlannedChange
 from zkboot.subtree.live_ensemble import LiveEnsemble
@@ -657,6 +658,19 @@ def test_a_topic_that_is_created_again_stays_as_it_is(scene: Scene, creator: str
     for path in (scene.top, topic):
         comparison = scene.run(command.replace(scene.top, path))
         assert (scene.read(), list(comparison.exempt_paths), comparison.conflicts) == (before, [topic], ())
+
+
+@pytest.mark.parametrize(("name", "words"), [("a", "1 znode was left as session"), ("controller_epoch", "`leave alone`")])
+def test_an_undo_that_restores_nothing_fails(scene: Scene, name: str, words: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    scene.create(name)
+    command = scene.type_command(scene.person.set(f"{scene.top}/{name}", b"wrong").mzxid)
+    scene.app.set(f"{scene.top}/{name}", b"good")
+    monkeypatch.setattr(subtree_command, "build_world", lambda settings: None)
+    monkeypatch.setattr(subtree_command, "open_backup_buckets", lambda settings: SimpleNamespace(primary=scene.repository))
+    monkeypatch.setattr(LiveEnsemble, "from_settings", lambda world, settings: scene.ensemble)
+    monkeypatch.setattr(planner, "read_cluster_id", lambda world, settings: IDENTITY.cluster_id)
+    with pytest.raises(ZkbootError, match=f"nothing was restored: .*{words}"):
+        subtree_command.restore_subtree(parse_command_line(shlex.split(command)[1:]), Settings("orders", Aws("b")))
 
 
 def test_no_advice_sets_a_counter_back(scene: Scene) -> None:
