@@ -16,7 +16,7 @@ check "lasting_name" {
 
 check "alarms_reach_somebody" {
   assert {
-    condition     = !var.advice || module.objects.prometheus != null || (module.objects.alarms == null ? false : length(compact(module.objects.alarms.topic_arns)) + length(module.objects.alarms.emails) > 0)
+    condition     = !var.advice || module.objects.prometheus != null || (module.objects.alarms == null ? false : length(module.objects.alarms.topic_arns) + length(module.objects.alarms.emails) > 0)
     error_message = "No alarm reaches anybody. Set alarms = { emails = [\"you@example.com\"] }, or alarms.topic_arns."
   }
 }

@@ -6,7 +6,7 @@ locals {
   copies    = try(length(var.settings.backup.copy_bucket), 0) > 0
 
   emails     = module.objects.alarms == null ? [] : module.objects.alarms.emails
-  topic_arns = module.objects.alarms == null ? [] : concat(compact(module.objects.alarms.topic_arns), aws_sns_topic.alarms[*].arn)
+  topic_arns = module.objects.alarms == null ? [] : concat(module.objects.alarms.topic_arns, aws_sns_topic.alarms[*].arn)
 
   # Seconds. A member writes its metrics once in each recover interval.
   period = 60 * ceil(local.recover_interval / 60)

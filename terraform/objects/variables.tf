@@ -346,6 +346,11 @@ variable "alarms" {
     condition     = var.alarms == null ? true : var.alarms.backup_age > var.backup_interval
     error_message = "alarms.backup_age (${try(var.alarms.backup_age, 0)} s) must be longer than settings.backup.interval (${var.backup_interval} s), otherwise the alarm no-fresh-backup fires before each backup. Two intervals and two hours allow for one failed backup."
   }
+
+  validation {
+    condition     = var.alarms == null ? true : alltrue([for arn in var.alarms.topic_arns : arn != ""])
+    error_message = "alarms.topic_arns contains an empty string: give the ARN of a topic, or remove that entry."
+  }
 }
 
 variable "prometheus" {

@@ -119,20 +119,19 @@ run "with_nothing_said" {
   }
 }
 
-run "an_empty_key_name_or_topic_is_none" {
+run "an_empty_key_name_is_none" {
   command = plan
 
   variables {
     advice   = true
     key_name = ""
-    alarms   = { topic_arns = [""] }
   }
 
   expect_failures = [check.clients_may_connect, check.lasting_name, check.alarms_reach_somebody, check.way_to_answer_a_halt, check.pinned_image]
 
   assert {
-    condition     = aws_launch_template.this.key_name == null && startswith(output.commands.shell, "none") && length(local.topic_arns) == 0
-    error_message = "no SSH key, no advice to log in with SSH, and no topic"
+    condition     = aws_launch_template.this.key_name == null && startswith(output.commands.shell, "none")
+    error_message = "no SSH key, and no advice to log in with SSH"
   }
 }
 

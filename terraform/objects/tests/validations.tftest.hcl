@@ -217,11 +217,12 @@ run "empty_strings" {
   variables {
     clients    = { security_groups = { kafka = "" } }
     prometheus = { security_groups = { scraper = "" } }
+    alarms     = { topic_arns = [""] }
     role       = { name = "" }
     ami        = { id = "" }
     bucket     = { name = "" }
     dns        = { name = "zk.orders.internal", zone_id = "" }
   }
 
-  expect_failures = [var.clients, var.prometheus, var.role, var.ami, var.bucket, var.dns]
+  expect_failures = [var.clients, var.prometheus, var.alarms, var.role, var.ami, var.bucket, var.dns]
 }
