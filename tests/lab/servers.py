@@ -108,7 +108,7 @@ class Machine(Member):
         self.number = number
         self.address = new_address()
         self.disk = NodeDisk(self.settings)
-        self.server = NodeServer(self.settings)
+        self.server = NodeServer(self.settings, own_address=lambda: self.address)
 
     @property
     def data(self) -> Path:
