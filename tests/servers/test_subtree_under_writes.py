@@ -216,7 +216,7 @@ def test_a_second_run_opens_the_parent_above_its_path(server: Machine) -> None:
         app.delete("/above", recursive=True)
         with pytest.raises(EndedBySignal), progress.call_on_progress(end):
             write_subtree_plan(living(server), compare(server, then, "/above/queue/settings"))
-        past = PastSubtree(then, 7, 0.0, "", "")
+        past = PastSubtree({path: znode for path, znode in then.items() if path.startswith("/above/queue")}, 7, 0.0, "", "")
         second = planner.compare_with_past(living(server), lambda top: past, "/above/queue/settings", False)
         write_subtree_plan(living(server), second.plan)
         assert [change.path for change in second.kind_changes if change.path != "/above/queue/settings"] == []
