@@ -136,6 +136,8 @@ def test_upgrade_under_writes_and_back(
     for name in module.MODULE_FOLDERS:  # the example is the user's own configuration, and stays
         left_out = shutil.ignore_patterns("examples", ".terraform*", "*.tfstate*", "*.tfvars")
         shutil.copytree(CHECKOUT / name, tmp_path / name, dirs_exist_ok=True, ignore=left_out)
+    for file in tmp_path.glob("terraform/examples/*/*.tf"):  # the changelog's step for an upgrade to 0.21.0
+        file.write_text(file.read_text().replace("module.zookeeper.java_connect_string", "module.zookeeper.dns_connect_string"))
     applied.get_modules()
     has_numbered_names = request.node.callspec.params["applied"] != "0.7.0"
     hosts = tmp_path / "hosts"
