@@ -54,11 +54,16 @@ def test_a_znode_that_was_created_again_during_the_question_is_not_deleted(monke
     assert "has created /a again" in run_zkboot_cli("delete", "/a", *ON_A_NODE, cluster="").err
 
 
+def make_chain(age_seconds: float, is_forked: bool = False) -> SimpleNamespace:
+    return SimpleNamespace(age_seconds=age_seconds, stream=SimpleNamespace(metadata=SimpleNamespace(is_forked_now=is_forked)))
+
+
 @pytest.mark.parametrize(
     ("found", "problem"),
     [
-        (SimpleNamespace(age_seconds=60), ""),
-        (SimpleNamespace(age_seconds=7200), "only the state of 2 h ago"),
+        (make_chain(60), ""),
+        (make_chain(60, is_forked=True), "gone back to older data"),
+        (make_chain(7200), "only the state of 2 h ago"),
         (search.NoBackupBeforeRestorePoint("there is no backup"), "cannot be undone, unless you first run `zkboot backup`"),
         (UnknownFact("S3 does not answer"), "it is unknown whether"),
     ],
