@@ -48,7 +48,7 @@ FAULTS = {
         136, waiting_judge.HIDES_THE_CAUSE, (cluster_warnings, "describe_suspensions", lambda processes: iter(()))
     ),
     "a copy bucket keeps hosts": Fault(
-        1041, waiting_judge.KEEPS_WITHOUT_NEED, (dead_hosts, "with_older_backup", age_only_the_first_bucket)
+        1208, waiting_judge.KEEPS_WITHOUT_NEED, (dead_hosts, "with_older_backup", age_only_the_first_bucket)
     ),
     "a command ends the keeping": Fault(
         709, waiting_judge.GIVES_UP_A_KEPT_HOST, (dead_hosts, "decide_during_command", lambda view, decision: decision)
