@@ -132,7 +132,8 @@ def _undo(options: Namespace, settings: Settings, path: str, selection: "Session
             run.write(session, log)
         print_text_or_json(options, run.comparison, undo_output.format_conflicts, undo_output.format_conflicts_json)
     elif run.comparison.conflicts and not run.comparison.has_earlier_run:
-        raise ZkbootError(f"nothing was restored: {undo_output.describe_later_writes(run.comparison, run.request)}")
+        problem = f"nothing was restored: {undo_output.describe_later_writes(run.comparison, run.request)}"
+        raise ZkbootError(problem, undo_output.describe_blocked_parents(run.comparison))
     elif run.comparison.exempt_paths and not (run.comparison.has_earlier_run or run.comparison.plan.kept_paths):
         raise ZkbootError("nothing was restored: an undo does not take these changes back (`leave alone` in the list)")
     for sentence in undo_output.describe_end(run.comparison, run.request):

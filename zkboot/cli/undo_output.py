@@ -58,12 +58,25 @@ def describe_later_writes(comparison: SubtreeComparison, request: UndoRequest) -
     return f"{facts}. `{format_history_command(comparison.path)} --below` shows those changes"
 
 
+def describe_blocked_parents(comparison: SubtreeComparison) -> str:
+    """Return "" if there is none. The restored znode may have had such ACLs before, so this is no proof of an interruption."""
+    if not (paths := comparison.blocked_paths):
+        return ""
+    others = f" and {len(paths) - 1:,} more" if len(paths) > 1 else ""
+    return (
+        f"no client may create children of {escape_unprintable(paths[0])}{others}. If the restore that you take back was"
+        " interrupted, run its command again, which allows that. Then take back both runs, the last one first"
+    )
+
+
 def _describe_left(comparison: SubtreeComparison, request: UndoRequest) -> Iterator[str]:
     """Yield what stays although the undo has done all that is right."""
     if comparison.conflicts:
         yield describe_later_writes(comparison, request)
     if comparison.plan.kept_paths and request.delete_newer:
         yield f"{_count(len(comparison.plan.kept_paths))} not deleted, because of children that stay (`keep` in the list)"
+    if comparison.blocked_paths:
+        yield describe_blocked_parents(comparison)
     if comparison.exempt_paths:
         yield f"{_count(len(comparison.exempt_paths))} left alone on purpose (`leave alone` in the list)"
     if comparison.lost_versions:

@@ -80,7 +80,7 @@ def format_session_id(session: int) -> str:
 
 
 def select_session(session: int, until_zxid: int | None = None) -> SessionSelection:
-    return SessionSelection((SessionRange(to_unsigned(session), to_unsigned(session)),), until_zxid)
+    return select_sessions([session])._replace(until_zxid=until_zxid)
 
 
 def select_sessions(sessions: Iterable[int]) -> SessionSelection:

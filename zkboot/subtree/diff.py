@@ -201,6 +201,11 @@ def remove_create_permission(acls: Iterable[Acl]) -> tuple[Acl, ...]:
     return tuple(acl._replace(perms=acl.perms & ~CREATE_PERMISSION) for acl in acls)
 
 
+def may_be_blocked(acls: Iterable[Acl], acl_version: int) -> bool:
+    """Whether a znode was created without the permission to create children, as an interrupted restore leaves a parent."""
+    return not acl_version and not any(acl.perms & CREATE_PERMISSION for acl in acls)
+
+
 def is_blocked(now: Znode, found: Znode) -> bool:
     """Whether an interrupted restore has created this parent, and has not finished raising its counter."""
     return now.stat.czxid != found.stat.czxid and set(now.acl) == set(remove_create_permission(found.acl))

@@ -113,6 +113,7 @@ class SubtreeComparison(NamedTuple):
     lost_versions: Mapping[str, int] = MappingProxyType({})  # the former version of each znode that is created with version 0
     exempt_paths: Mapping[str, str] = MappingProxyType({})  # the znodes whose selected changes must stay, each with the reason
     skipped_paths: tuple[str, ...] = ()  # the znodes of the plan that clients have overtaken in the undo's last pass
+    blocked_paths: tuple[str, ...] = ()  # the znodes of a selected restore that stay, and admit no new children
     has_earlier_run: bool = False  # whether a restore has already taken back some of the selected changes
 
 
@@ -160,7 +161,7 @@ def find_highest_damaged_ancestor(session: Session, path: str) -> str:
             acls, stat = live_znodes.await_read(session, name, session.client.get_acls_async(name))
         except NoNodeError:
             return name
-        if not stat.aversion and not any(acl.perms & diff.CREATE_PERMISSION for acl in acls):
+        if diff.may_be_blocked(acls, stat.aversion):
             return name
     return path
 

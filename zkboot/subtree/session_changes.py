@@ -25,7 +25,7 @@ from zkboot.history.session_selection import SessionRange, SessionSelection
 from zkboot.history.znode_events import name_action
 from zkboot.history.znode_paths import is_in_any_subtree, list_ancestors
 from zkboot.subtree.conflicts import MAX_SESSIONS_IN_COMMAND, Conflict
-from zkboot.subtree.diff import ZnodesByPath, is_blocked, remove_create_permission
+from zkboot.subtree.diff import ZnodesByPath, is_blocked, may_be_blocked, remove_create_permission
 from zkboot.subtree.known_znodes import NEW_TOPIC, find_reason_to_keep, find_topic_settings
 from zkboot.zookeeper.file_formats.transactions import DELETE_CONTAINER, TransactionHeader, ZnodeChange
 from zkboot.zookeeper.file_formats.znode_tree import OPEN_ACL, Znode, parent_path
@@ -260,6 +260,15 @@ class SessionChanges:
         for path in (self.exempt_paths.keys() & znodes.keys()) - live.keys():  # it comes back with its last value
             del self.exempt_paths[path]
         return UndoTarget(znodes, tuple(created_paths), tuple(open_conflicts))
+
+    def find_blocked_paths(self, live: ZnodesByPath) -> set[str]:
+        """Return the znodes that a selected restore has created, and may not have unblocked. Their right ACLs are unknown."""
+        return {
+            path
+            for path, write in self._acls.items()
+            if write.found is None and write.sessions[0] in self.restore_sessions
+            if (now := live.get(path)) and may_be_blocked(now.acl, now.stat.aversion)
+        }
 
     def _leave_new_topics(self, live: ZnodesByPath) -> None:
         """Forget the selected writes of each Kafka topic that was created since, by any session and with any `--path`.

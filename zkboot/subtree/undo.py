@@ -145,6 +145,7 @@ def compare_with_found_znodes(
         repository, chain, target.znodes, counters.LaterUse({}, target.znodes.keys()), top, path
     )
     newer = find_deletable_paths(target.created_paths, live, unread_parents) if request.delete_newer else set()
+    blocked_paths = tuple(sorted(changes.find_blocked_paths(live) - newer))
     missing_ephemerals = tuple(find_missing_ephemerals(changes.deleted_ephemerals, live))
     for name in [name for name in live if name not in znodes and name not in newer]:
         del live[name]
@@ -158,6 +159,7 @@ def compare_with_found_znodes(
         missing_ephemerals=missing_ephemerals,
         conflicts=target.conflicts,
         exempt_paths=dict(sorted(changes.exempt_paths.items())),
+        blocked_paths=blocked_paths,
         has_earlier_run=changes.has_earlier_run,
         stream_warning=_describe_unknown_changes(end.last_zxid) if end.last_zxid < live_zxid else "",
     )

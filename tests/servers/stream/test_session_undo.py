@@ -610,6 +610,32 @@ def test_the_undos_of_an_interrupted_undo_leave_no_parent_locked(scene: Scene) -
     assert scene.read() == {}
 
 
+def test_the_undo_of_an_interrupted_undo_alone_names_a_parent_that_stays_locked(scene: Scene) -> None:
+    """Only the first command knows the parent's former ACLs and its counter."""
+
+    def end() -> None:
+        raise EndedBySignal(2)
+
+    queue = scene.app.create(f"{scene.top}/queue")
+    job = scene.app.create(f"{queue}/n-", sequence=True)
+    for _ in range(5):
+        scene.app.delete(scene.app.create(f"{queue}/n-", sequence=True))
+    scene.person.delete(queue, recursive=True)
+    (command,) = scene.list_commands()
+    scene.ensemble = scene.ensemble._replace(max_transaction_bytes=10 * SMALL)
+    with pytest.raises(EndedBySignal), ExitStack() as stack:
+        scene.run(command, lambda: stack.enter_context(progress.call_on_progress(end)))
+    scene.app.set(job, b"taken")
+    first_undo = scene.printed_undo
+    scene.run(first_undo)
+    assert f"no client may create children of {queue}" in scene.end
+    scene.run(command)
+    for printed_undo in (scene.printed_undo, first_undo):
+        scene.run(printed_undo)
+        assert "no client may create" not in scene.end
+    assert scene.app.create(f"{queue}/n-", sequence=True) == f"{queue}/n-0000000006"
+
+
 def test_requests_never_come_back_and_counters_never_go_back(scene: Scene) -> None:
     top, person = scene.top, scene.person
     requests = ["admin/delete_topics/orders", "admin/reassign_partitions", "overseer/collection-queue-work/qn-0000000000"]
