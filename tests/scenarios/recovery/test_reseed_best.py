@@ -109,4 +109,6 @@ def test_of_two_equal_survivors_one_seeds(region: Region) -> None:
         assert f"has the newest data, {told.zxid:#x} of epoch {told.epoch} on its disk" in choice
         wait_for_replacements(zk, 5, 2)
     assert count_reseeds(seed) == 1 and not count_reseeds(left)
-    assert told.zxid in quarantined_zxids(left).values()
+    # The survivor's server may follow the seed before the next cycle stops it, and then has the seed's first transaction too.
+    (quarantined_zxid,) = quarantined_zxids(left).values()
+    assert quarantined_zxid >= told.zxid
