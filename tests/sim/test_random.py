@@ -19,6 +19,11 @@ def test_a_schedule_that_has_found_a_fault_ends_well(seed: int) -> None:
     assert not schedule.run(seed, frozenset({schedule.REQUIRE_LOSSLESS})).found
 
 
+@pytest.mark.parametrize("seed", (2034, 6138))
+def test_a_halt_names_another_backup_after_the_first_has_turned_out_damaged(seed: int) -> None:
+    assert not schedule.run(seed).found
+
+
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("seeds", SCHEDULES, ids=["the first", "the others"])
 def test_random_schedules_end_well(seeds: range) -> None:

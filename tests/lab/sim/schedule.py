@@ -202,7 +202,8 @@ class Schedule:
         if record is not None and record.intent is not None and up:
             self.faults.abort(up[-1])
         elif halted := next((node for node in up if "ensemble.require_lossless forbids" in node.said), None):
-            self.operator.take(parse_steps(halted.said)[0], halted)
+            advice, halted.said = halted.said, ""  # if the backup turns out to be damaged, the next halt has other advice
+            self.operator.take(parse_steps(advice)[0], halted)
         if any("as soon as the group has grown to three" in node.said for node in up):
             self.sim.scale(3)
         if any("no other data is known" in node.said or KEPT_FOR_LAST_WRITES in node.said for node in up):
