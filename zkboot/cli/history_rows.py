@@ -94,7 +94,7 @@ def _suggest_commands(history: ZnodeHistory, row: Row, hints: HintRewriter, is_o
         if part.selection is None or part.version in history.unreachable_versions:
             yield from _suggest_version(history, part.version, when, hints, part.last_event.cause)
             continue
-        if not part.only_deletes and ((is_only_row and part.znode_count == 1) or _reads_elsewhere(hints)):
+        if part.has_former_version and ((is_only_row and part.znode_count == 1) or _reads_elsewhere(hints)):
             yield _format_show_line(part.version, when, hints)
         if not _reads_elsewhere(hints):
             command = format_restore_command(_choose_path(history, part), part.version.before_zxid, part.selection)

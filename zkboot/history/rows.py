@@ -57,6 +57,12 @@ class Row(NamedTuple):
         return bool(self.counts) and self.counts.keys() <= NEW_EFFECTS
 
     @property
+    def has_former_version(self) -> bool:
+        """Whether its path has existed before, and it has done more than create znodes there."""
+        creates_path = (self.first_event.action, self.first_event.path) == ("created", self.version.path)
+        return not (self.only_deletes or creates_path)
+
+    @property
     def is_creation(self) -> bool:
         """Whether a client has done nothing but create znodes."""
         return self.only_deletes and not self.last_part and not self.first_event.command
