@@ -14,7 +14,7 @@ from zkboot.backup.repository import BackupRepository
 from zkboot.errors import UnknownFact, UsageError, ZkbootError
 from zkboot.history import past_znodes, restore_point_parser
 from zkboot.history.printed_commands import format_history_command, format_restore_command
-from zkboot.history.session_selection import SessionSelection, format_session_id
+from zkboot.history.session_selection import LAST_ZXID, SessionSelection, format_session_id
 from zkboot.history.znode_paths import PROTECTED_PATHS, is_in_any_subtree, list_ancestors
 from zkboot.operator.preconditions import CommandRefused
 from zkboot.record import store as records
@@ -153,15 +153,18 @@ def compare_with_past(
     return comparison._replace(stream_warning=f"{LOST_WRITES_WARNING} `{format_history_command(path)} --below`")
 
 
-def find_highest_damaged_ancestor(session: Session, path: str) -> str:
-    """Return the first ancestor that is missing, or that an interrupted restore may have left blocked; else `path` itself."""
+def find_highest_damaged_ancestor(session: Session, path: str, since_zxid: int = LAST_ZXID) -> str:
+    """Return the first ancestor that is missing, or that an interrupted restore may have left blocked; else `path` itself.
+
+    An ancestor that was created after `since_zxid` counts too, because it may have taken the place of another znode.
+    """
     session.await_result(session.client.sync_async("/"))  # this node's server may be behind
     for name in sorted(list_ancestors([path])):
         try:
             acls, stat = live_znodes.await_read(session, name, session.client.get_acls_async(name))
         except NoNodeError:
             return name
-        if diff.may_be_blocked(acls, stat.aversion):
+        if stat.czxid > since_zxid or diff.may_be_blocked(acls, stat.aversion):
             return name
     return path
 

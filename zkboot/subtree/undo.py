@@ -118,7 +118,6 @@ def compare_with_found_znodes(
             f"`{format_history_command(path)}` has what the backups can bring back",
         )
     with ensemble.open_session() as session:
-        top = planner.find_highest_damaged_ancestor(session, path)
         live_znodes.commit_empty_transactions(session, 1)  # an idle ensemble would upload its last sessions only a minute later
         live_zxid = session.client.last_zxid
         identity = session.read_identity()
@@ -132,6 +131,8 @@ def compare_with_found_znodes(
         raise UsageError("--until lies before the restore point: nothing was done", "give the zxid of the last wrong change")
     if chain.gap_reason:
         raise _make_gap_error(request, chain, chain.gap_reason)
+    with ensemble.open_session() as session:
+        top = planner.find_highest_damaged_ancestor(session, path, chain.last_zxid)
     changes, streamed, end = _replay(repository, chain, listings, top, request)
     if identity:
         _refuse_discarded_changes(request, end, identity.generation)

@@ -393,6 +393,18 @@ def test_a_new_job_of_the_same_name_does_not_get_the_old_jobs_children(scene: Sc
     assert scene.read()["job"] == scene.read()["job/options"] == b"old"
 
 
+@pytest.mark.parametrize(("data", "comes_back"), [(b"new", False), (b"", True)])
+def test_a_new_parent_above_the_rows_path_counts_too(scene: Scene, data: bytes, comes_back: bool) -> None:
+    scene.create("job", "job/options")
+    scene.person.delete(f"{scene.top}/job/options")
+    scene.app.delete(f"{scene.top}/job")
+    scene.app.create(f"{scene.top}/job", data)
+    (command,) = scene.list_commands()
+    assert f"--path {scene.top}/job/options " in command
+    assert [conflict.path for conflict in scene.run(command).conflicts] == [f"{scene.top}/job"] * (not comes_back)
+    assert scene.read() == {"job": data} | ({"job/options": b"old"} if comes_back else {})
+
+
 def test_two_wrong_writes_are_undone_one_after_the_other(scene: Scene) -> None:
     scene.create("a")
     zxids = [scene.person.set(f"{scene.top}/a", data).mzxid for data in (b"wrong", b"worse")]
