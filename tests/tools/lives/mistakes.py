@@ -364,8 +364,10 @@ def _judge_tree(end: State, chosen: list[Row], applications: Applications) -> No
         undecided[path] = alone[path]
     for path in {path for row in chosen for path in undos.list_paths_below_replaced_parents(row, end)}:
         alone.pop(path, None)
-    differences = undos.list_differences(_select_lasting(tree | undecided, alone), _select_lasting(alone, alone))
-    differences = [path for path in differences if path not in applications.undecided_paths]
+    # Both trees get the open results of a race, because these decide whether their containers are empty.
+    raced = {path: tree[path] for path in applications.undecided_paths & tree.keys()}
+    raced |= {path: alone[path] for path in applications.undecided_paths & alone.keys()}
+    differences = undos.list_differences(_select_lasting(tree | undecided | raced, alone), _select_lasting(alone | raced, alone))
     require(not differences, "wrong undo", f"without the mistake, {differences} would be otherwise")
     if QUEUE in tree and QUEUE not in applications.undecided_paths and applications.drawn_numbers:
         counter = tree[QUEUE].counter
