@@ -125,13 +125,14 @@ def _is_other_work(change: Change, path: str, own: list[Change]) -> bool:
 def _has_replaced_other_work(row: Row, path: str, since: list[Change]) -> bool:
     own = [change for change in since if change.write.path == path and change in row.changes]
     between = since[since.index(own[0]) : since.index(own[-1])]
-    return any(change.write.op in FIELDS_BY_OP and _is_other_work(change, path, own) for change in between)
+    return any(change.write.op not in DELETES and _is_other_work(change, path, own) for change in between)
 
 
 def _find_deleted_branch(own: Change, since: list[Change], row: Row, tree: Tree) -> str:
     """Return a parent that another client has deleted after this change of the row; "" if there is none.
 
-    The parent must still be missing, or a client must have put a znode with its own data in that place.
+    The parent must still be missing, or a client must have put a znode with its own data in that place. An empty parent that a
+    restore has filled is the former znode.
     """
     path, later = own.write.path, since[since.index(own) :]
     for parent in sorted({write.path for _, write in later if write.path != path and is_in_subtree(path, write.path)}):
@@ -141,7 +142,8 @@ def _find_deleted_branch(own: Change, since: list[Change], row: Row, tree: Tree)
         if not by_others or by_others[0] is not writes[start] or writes[start].write.op is not Op.DELETE:
             continue
         has_own_data = any(write.data for _, write in by_others[1:] if write.op is not Op.SET_ACL)
-        if parent not in tree or (tree[parent].data and has_own_data and writes[start + 1] in by_others):
+        is_filled = any(is_restore(c.state) and c.write.data and c.found and not c.found.data for c in writes[start:])
+        if parent not in tree or (tree[parent].data and has_own_data and not is_filled and writes[start + 1] in by_others):
             return parent
     return ""
 
@@ -160,15 +162,28 @@ def _was_undone(first: Change, later: list[Change], field: str) -> bool:
 
 
 def try_wider_command(life: Life, answer: Answer, random: Random) -> None:
-    """Require that the command in a conflict's line works, and leaves that znode to none of its own sessions."""
-    offers = [(path, match[1]) for path, advice in _read_conflicts(answer) if (match := WIDER_COMMAND_PATTERN.search(advice))]
+    """Require that the command in a conflict's line works, and leaves that znode to none of its own sessions.
+
+    After a conflict about the ACLs, a later row of the same session may be a conflict about the data, and the other way round.
+    """
+    offers = [(path, text, match[1]) for path, text in _read_conflicts(answer) if (match := WIDER_COMMAND_PATTERN.search(text))]
     if offers and not answer.objects[0]["stream_warning"]:
-        path, command = random.choice(offers)
+        path, advice, command = random.choice(offers)
         life.counts["wider commands"] += 1
         wider = life.ask(f"{command} --dry-run")
         require(wider.result, "useless advice", f"{command} fails")
-        blamed = re.findall("0x[0-9a-f]+", dict(_read_conflicts(wider)).get(path, "").partition(";")[0])
-        require(not any(session in command for session in blamed), "useless advice", f"{command} does not settle {path}")
+        facts, _, next_offer = dict(_read_conflicts(wider)).get(path, "").partition(";")
+        is_blamed = any(session in command for session in re.findall("0x[0-9a-f]+", facts))
+        has_later_row = _read_until(next_offer) > _read_until(command) and _name_change(facts) != _name_change(advice)
+        require(not is_blamed or has_later_row, "useless advice", f"{command} does not settle {path}")
+
+
+def _read_until(text: str) -> int:
+    return int(match[1], 16) if (match := re.search(r"--until (\w+)", text)) else 0
+
+
+def _name_change(advice: str) -> str:
+    return advice.partition(" since")[0]
 
 
 def _read_conflicts(answer: Answer) -> list[tuple[str, str]]:
