@@ -189,7 +189,7 @@ def _choose_rows(life: Life, answer: Answer, attempts: Sequence[list[Change]], a
     end = life.cluster.state
     wrong = [change for attempt in attempts for change in attempt]
     printed = rows.read_rows(life, answer, end)
-    whole = [change for row in printed if not row.is_last_part for change in row.changes]
+    whole = [change for row in printed if not row.is_last_part for change in set(row.changes)]  # versions repeat a write
     require(len(set(whole)) == len(whole), "wrong row", "two rows have the same change")
     hidden = set(wrong).difference(*(row.changes for row in printed))
     require(not hidden or rows.TRANSIENT in answer.text, "wrong row", "no row has the whole mistake")

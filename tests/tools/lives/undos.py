@@ -91,7 +91,8 @@ def _judge_undo(life: Life, row: Row, answer: Answer, start: State, tree: Tree) 
             life.counts["conflicts"] += 1
             has_other_writer = path in taken or any(_is_other_work(change, path, own) for change in since)
             is_blocked = any(is_in_subtree(path, name) and start.tree[name].kind == "ephemeral" for name in start.tree)
-            is_kept = (has_other_writer or is_blocked) and (result == now or returns_as_parent)
+            has_unseen_parent = listed["stream_warning"] and any(is_in_subtree(path, name) for name in parents - tree.keys())
+            is_kept = (has_other_writer or is_blocked or has_unseen_parent) and (result == now or returns_as_parent)
             require(is_kept, "wrong undo", f"{path} has the wrong {field}")
             names = [name for name in listed["conflicts"] if name == path or (result == MISSING and is_in_subtree(path, name))]
             is_named = any(f"do not touch {name} " in answer.text for name in names) or _was_undone(own[0], later, field)
