@@ -51,6 +51,7 @@ class Applications:
         self.deleted_paths: set[str] = set()  # since their last creation with data
         self._given_up: set[str] = set()  # deleted, which was possible only because the mistake had taken their children
         self._created_again_in_race: set[str] = set()
+        self._written_in_race: set[str] = set()
         self.undecided_paths: set[str] = set()  # whether these come back depends on the moment at which an undo has looked
         self._sessions = [cluster.open_session(random.choice(SERVER_IDS))]
         self._tenants = [f"{TENANTS}/t{number}" for number in range(5)]
@@ -137,7 +138,12 @@ class Applications:
             if path in self._given_up:
                 self.undecided_paths.update(below for below in alone if below.startswith(f"{path}/"))
         has_come_and_gone = write.op is Op.DELETE and path in self._created_again_in_race
-        if has_come_and_gone or (write.op is Op.DELETE_CONTAINER and path in alone and alone[path].kind != "container"):
+        if has_come_and_gone:
+            self.undecided_paths.update(below for below in alone if is_in_subtree(below, path))
+        if write.op in (Op.SET_DATA, Op.SET_ACL):
+            self._written_in_race.add(path)
+        is_expiry = write.op is Op.DELETE_CONTAINER and path in alone
+        if has_come_and_gone or (is_expiry and (alone[path].kind != "container" or path in self._written_in_race)):
             self.undecided_paths.add(path)
 
     def _ensure_path(self, session: int, path: str, op: Op | None = None) -> None:

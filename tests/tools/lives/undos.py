@@ -142,7 +142,7 @@ def _find_deleted_branch(own: Change, since: list[Change], row: Row, tree: Tree)
         by_others = [change for change in writes[start:] if change not in row.changes and not is_restore(change.state)]
         if not by_others or by_others[0] is not writes[start] or writes[start].write.op is not Op.DELETE:
             continue
-        has_own_data = any(write.data for _, write in by_others[1:] if write.op is not Op.SET_ACL)
+        has_own_data = any(c.write.data for c in writes[start + 1 :] if c.write.op is not Op.SET_ACL and not is_restore(c.state))
         is_filled = any(is_restore(c.state) and c.write.data and c.found and not c.found.data for c in writes[start:])
         if parent not in tree or (tree[parent].data and has_own_data and not is_filled and writes[start + 1] in by_others):
             return parent
@@ -212,7 +212,8 @@ def _is_as_left(left: object, now: object, later: list[Change]) -> bool:
     has_work = any(_is_work(change) for change in newest if left != MISSING or change.write.op is not Op.DELETE)
     if has_work or (newest and newest[0].write.op is Op.DELETE):
         return False
-    return len(newest) == len(later) or left in (now, MISSING)
+    has_expired = any(write.op is Op.DELETE_CONTAINER for _, write in later)
+    return len(newest) == len(later) or left in (now, MISSING) or has_expired
 
 
 def _is_work(change: Change) -> bool:
