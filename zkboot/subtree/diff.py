@@ -94,6 +94,11 @@ class SubtreePlan(NamedTuple):
         return tuple(sorted(self.deletions + self.data_changes + self.creations, key=lambda change: not change.frees_quota))
 
     @property
+    def changed_paths(self) -> set[str]:
+        """The znodes that are created, written or deleted."""
+        return {one.path for changes in (self.creations, self.data_changes, self.acl_changes, self.deletions) for one in changes}
+
+    @property
     def counter_increment_count(self) -> int:
         """The number of sequence numbers to be used up. Each takes two writes."""
         return sum(counter.past - counter.current for counter in self.counter_advances)

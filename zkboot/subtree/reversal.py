@@ -131,7 +131,7 @@ class _Reversal(NamedTuple):
 
 def _plan_reversal(comparison: SubtreeComparison, first_zxid: int, session_id: int) -> _Reversal:
     plan, selection = comparison.plan, select_session(session_id)
-    paths = [change.path for changes in (plan.ordered_changes, plan.acl_changes) for change in changes]
+    paths = plan.changed_paths
     # The patterns would leave out the parents that the restore creates for the matching znodes.
     if comparison.selection and all(map(comparison.selection.matches, paths)):
         selection = selection._replace(patterns=comparison.selection.patterns)

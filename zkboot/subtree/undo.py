@@ -85,6 +85,7 @@ class Undo:
                 log(f"the comparison has failed: {error.problem.removesuffix(': nothing was done')}")
                 break
             if self.comparison.stream_warning:  # a znode that this run has created, and a client has deleted, would come back
+                skipped_paths |= self.comparison.plan.changed_paths
                 break
         self.comparison = self.comparison._replace(lost_versions=lost_versions, skipped_paths=tuple(sorted(skipped_paths)))
 

@@ -808,6 +808,30 @@ def test_a_stream_that_has_stopped_still_undoes_what_it_has(scene: Scene) -> Non
 
 
 @pytest.mark.usefixtures("no_wait")
+def test_what_a_further_comparison_finds_beside_a_late_stream_is_named_with_the_command_that_finishes(scene: Scene) -> None:
+    scene.create("a", "b")
+    scene.person.delete(f"{scene.top}/a")
+    scene.person.set(f"{scene.top}/b", b"wrong")
+    read_live = live_znodes.read_named_znodes
+
+    def create_parent_and_read(*arguments: Any) -> Any:
+        if not scene.app.exists(f"{scene.top}/a"):
+            scene.app.set_acls(scene.app.create(f"{scene.top}/a"), OTHER_ACL)
+        return read_live(*arguments)
+
+    def stop_stream() -> None:
+        scene.bucket.upload_log()
+        scene.bucket.is_streaming = False
+
+    with patch.object(live_znodes, "read_named_znodes", create_parent_and_read):
+        scene.run(meanwhile=stop_stream)
+    assert scene.read() == {"a": b"", "b": b"old"} and "NOT complete" in scene.end
+    scene.bucket.is_streaming = True
+    scene.run(*re.findall("To finish the undo, run `(.*?)`", scene.end))
+    assert scene.read() == {"a": b"old", "b": b"old"}
+
+
+@pytest.mark.usefixtures("no_wait")
 def test_the_printed_undo_works_after_the_stream_has_stopped(scene: Scene) -> None:
     scene.create("a")
     scene.person.set(f"{scene.top}/a", b"wrong")
