@@ -4,12 +4,14 @@
 """
 
 import os
+from collections.abc import Callable
 from contextlib import nullcontext
+from functools import partial
 
 from zkboot.backup import catalogue
 from zkboot.backup.catalogue import BackupEntry, Catalogue
 from zkboot.backup.repository import BackupRepository
-from zkboot.backup.restore_source import parse_restore_source
+from zkboot.backup.restore_source import RestoreSource, parse_restore_source
 from zkboot.backup.sequence_verifier import require_compatible_settings
 from zkboot.backup.verify import LogCallback, verify_and_mark_backup
 from zkboot.errors import UnknownFact
@@ -54,7 +56,8 @@ def plan_restore(
     if request.backup_name:
         chain = reach.make_backup_only_chain(repository, backup, listing.listed_at)
     else:
-        restore_point = decide_restore_point(world, request, record)
+        is_wanted = partial(is_source_of_cluster, repository, listing, cluster_id)
+        restore_point = decide_restore_point(world, request, record, is_wanted)
         chain = find_best_chain(repository, restore_point, cluster_id)
         if request.wants_latest and record and cluster_id == own_cluster_id and not repository.read_only:
             chain = extend_with_log_tails(world, repository, settings, chain, restore_point)
@@ -108,27 +111,36 @@ def plan_restore(
     )
 
 
-def decide_restore_point(world: World, request: plans.RestoreRequest, record: ClusterRecord | None) -> RestorePoint:
+def is_source_of_cluster(repository: BackupRepository, listing: Catalogue, cluster_id: str, source: RestoreSource) -> bool:
+    """Whether the source is data of this cluster, and this location has its backup."""
+    backups = repository.iter_undamaged_backups(listing, is_wanted=lambda entry: entry.name == source.backup_name)
+    return any((source.stream_cluster_id or manifest.cluster_id) == cluster_id for _, manifest in backups)
+
+
+def decide_restore_point(
+    world: World, request: plans.RestoreRequest, record: ClusterRecord | None, is_wanted: Callable[[RestoreSource], bool]
+) -> RestorePoint:
     """Return the restore point that the operator typed, or else the end of the data as an earlier run of the command found it."""
     if request.before and not request.wants_latest:
         return request.before
     if record and request.confirmed_end == LATEST:
-        return find_interrupted_restore_point(record, world.metadata.get_instance_identity().instance_id)
+        return find_interrupted_restore_point(record, world.metadata.get_instance_identity().instance_id, is_wanted)
     return request.confirmed_end
 
 
-def find_interrupted_restore_point(record: ClusterRecord, own_instance_id: str) -> RestorePoint:
+def find_interrupted_restore_point(
+    record: ClusterRecord, own_instance_id: str, is_wanted: Callable[[RestoreSource], bool]
+) -> RestorePoint:
     """Return the restore point of a restore that this node has begun and not finished; `LATEST` if there is no such restore.
 
-    The stream may have grown since, but a repeated command must ask for the same data.
+    The stream may have grown since, but a repeated command must ask for the same data. A zxid of other data means nothing here.
     """
     own_sources = [record.intent.source] if record.intent and record.intent.instance_id == own_instance_id else []
     if record.state is GenerationState.RESTORING and record.seed == own_instance_id:
         own_sources.append(record.source)
-    for source in own_sources:
-        last_zxid = parse_restore_source(source).end_zxid
-        if last_zxid is not None:
-            return RestorePoint(zxid=last_zxid + 1)
+    for source in map(parse_restore_source, own_sources):
+        if source.end_zxid is not None and is_wanted(source):
+            return RestorePoint(zxid=source.end_zxid + 1)
     return LATEST
 
 

@@ -81,9 +81,11 @@ class Site:
         key = segments.build_segment_key(STREAMS_PREFIX, IDENTITY, after, after + len(logged), 1)
         self.bucket.put(key + ending, segments.encode_segment(jute.pack_log_entries(after + 1, logged)))
 
-    def record(self, state: GenerationState = GenerationState.CREATED, source: str = "") -> None:
+    def record(
+        self, state: GenerationState = GenerationState.CREATED, source: str = "", cluster_id: str = IDENTITY.cluster_id
+    ) -> None:
         scope = ClusterScope("1", "eu-west-1", "vpc", "group")
-        record = ClusterRecord(0, "", IDENTITY.cluster_id, scope, IDENTITY.generation, state, "i-1", True, (), 1, {}, source)
+        record = ClusterRecord(0, "", cluster_id, scope, IDENTITY.generation, state, "i-1", True, (), 1, {}, source)
         records.create_record(self.world.store, "test", record)
 
     def replace_manifest(self, manifest: Manifest) -> None:
@@ -151,6 +153,17 @@ def test_a_repeated_restore_goes_to_the_transaction_that_the_interrupted_one_cho
     site.stream(LAST, *[jute.set_data("/a", b"last")] * 3, ending=segments.LOG_TAIL_SUFFIX)
     site.record(GenerationState.RESTORING, str(RestoreSource(BACKUPS_PREFIX, site.manifest.name, last)))
     assert site.choose().last_zxid == last
+
+
+@pytest.mark.parametrize("has_own_backup", [True, False], ids=["it has its own backup", "it began with this cluster's backup"])
+def test_an_interrupted_restore_of_another_cluster_chooses_no_transaction(site: Site, has_own_backup: bool) -> None:
+    other = site.manifest._replace(name="20200101T000000Z", cluster_id="other")
+    site.replace_manifest(other)
+    name, stream_cluster_id = (other.name, "") if has_own_backup else (site.manifest.name, other.cluster_id)
+    site.record(
+        GenerationState.RESTORING, str(RestoreSource(BACKUPS_PREFIX, name, LAST - 1, stream_cluster_id)), other.cluster_id
+    )
+    assert site.choose(source_cluster_id=IDENTITY.cluster_id).last_zxid == LAST
 
 
 def test_a_confirmed_planned_move_goes_to_the_end_that_the_last_reports_prove(
