@@ -112,7 +112,7 @@ class SubtreeComparison(NamedTuple):
     stream_warning: str = ""  # what the stream's later writes mean for this plan
     lost_versions: Mapping[str, int] = MappingProxyType({})  # the former version of each znode that is created with version 0
     exempt_paths: Mapping[str, str] = MappingProxyType({})  # the znodes whose selected changes must stay, each with the reason
-    skipped_paths: tuple[str, ...] = ()  # the znodes of the plan that clients have overtaken in the undo's last pass
+    skipped_paths: tuple[str, ...] = ()  # the znodes that the undo has left unwritten, because clients wrote meanwhile
     blocked_paths: tuple[str, ...] = ()  # the znodes of a selected restore that stay, and admit no new children
     has_earlier_run: bool = False  # whether a restore has already taken back some of the selected changes
 
