@@ -12,7 +12,7 @@ from zkboot.subtree.undo import UndoRequest
 from zkboot.text import escape_unprintable
 
 AFTER_AN_UNDO = "if Kafka, Solr or ClickHouse uses these znodes, take the steps in docs/after-lost-writes.md#after-an-undo"
-SKIPPED = "written by a client during the undo"
+SKIPPED = "skipped because clients were writing during the undo"
 
 
 def format_conflicts(comparison: SubtreeComparison) -> str:

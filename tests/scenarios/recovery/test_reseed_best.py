@@ -111,4 +111,4 @@ def test_of_two_equal_survivors_one_seeds(region: Region) -> None:
     assert count_reseeds(seed) == 1 and not count_reseeds(left)
     # The survivor's server may follow the seed before the next cycle stops it, and then has the seed's first transaction too.
     (quarantined_zxid,) = quarantined_zxids(left).values()
-    assert quarantined_zxid >= told.zxid
+    assert quarantined_zxid == told.zxid or quarantined_zxid >> 32 > told.epoch
