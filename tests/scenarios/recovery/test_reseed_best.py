@@ -20,6 +20,7 @@ from tests.lab.survivors import (
     wait_for_replacements,
     wait_for_reseed_summary,
 )
+from zkboot.zxids import epoch_of
 
 NOBODY_ELSES = "/on-one-disk-alone"
 
@@ -41,7 +42,7 @@ def test_the_higher_epoch_is_chosen_over_the_higher_zxid(region: Region) -> None
             machine.power_on()
         told = wait_for_reseed_summary(newer, region)
         assert told.reported(leader) > told.zxid, "the other one's last transaction is the later one"
-        assert told.epoch > told.zxid >> 32 == told.reported(leader) >> 32
+        assert told.epoch > epoch_of(told.zxid) == epoch_of(told.reported(leader))
         assert all("is terminated, last reported 0x" in told.others[machine.instance_id] for machine in gone)
         wait_for_replacements(zk, 5, 2)
     assert not count_reseeds(leader) and read_cluster_record(zk)["seed"] == newer.instance_id
@@ -111,4 +112,4 @@ def test_of_two_equal_survivors_one_seeds(region: Region) -> None:
     assert count_reseeds(seed) == 1 and not count_reseeds(left)
     # The survivor's server may follow the seed before the next cycle stops it, and then has the seed's first transaction too.
     (quarantined_zxid,) = quarantined_zxids(left).values()
-    assert quarantined_zxid == told.zxid or quarantined_zxid >> 32 > told.epoch
+    assert quarantined_zxid == told.zxid or epoch_of(quarantined_zxid) > told.epoch
