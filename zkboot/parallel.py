@@ -7,6 +7,8 @@ from contextvars import copy_context
 from threading import Thread
 from typing import TypeVar
 
+from zkboot.errors import UnknownFact
+
 T = TypeVar("T")
 R = TypeVar("R")
 
@@ -56,3 +58,12 @@ def run_with_heartbeat(task: Callable[[], R], heartbeat: Callable[[], object], i
     while wait([future], interval_seconds).not_done:
         heartbeat()
     return future.result()
+
+
+def call_with_timeout(task: Callable[[], R], seconds: float, description: str) -> R:
+    """Return the task's result or raise its error. After `seconds`, raise UnknownFact, and leave the task to its thread."""
+
+    def give_up() -> None:
+        raise UnknownFact(f"{description} has not ended within {seconds:.0f} s")
+
+    return run_with_heartbeat(task, give_up, seconds)

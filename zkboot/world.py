@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping
 from typing import NamedTuple, Protocol
 
 from zkboot.errors import UnknownFact
-from zkboot.model import BackupSummary, ClusterIdentity, GenerationOrigin, Group, HeapComparison, LocalNode, Report
+from zkboot.model import BackupSummary, ClusterIdentity, GenerationOrigin, Group, HeapComparison, LocalNode, Report, StreamEnds
 from zkboot.node_protocols import (
     NO_ACL_SEARCH,
     NO_DIAGNOSTICS,
@@ -117,6 +117,9 @@ class MetadataApi(Protocol):
     def is_terminating(self) -> bool:
         """Whether the group's target state for this instance is Terminated, or a state of a warm pool."""
 
+    def is_target_state_terminated(self) -> bool:
+        """Whether that state is Terminated. An instance in a warm pool boots again."""
+
 
 class BackupsApi(Protocol):
     """The backups and the stream, as far as a cycle needs them. A `source` is a backup's prefix and name."""
@@ -144,6 +147,12 @@ class BackupsApi(Protocol):
 
     def find_restorable_ending_at(self, cluster_id: str, zxid: int) -> BackupSummary | None:
         """Return the state that ends with exactly this transaction, log tails included, or None if the bucket lacks a part."""
+
+    def list_stream_ends(self, identity: ClusterIdentity, after_zxid: int) -> StreamEnds:
+        """Return where the generation's segments and log tails end, as far as they go beyond `after_zxid`."""
+
+    def has_stream(self, identity: ClusterIdentity, near_zxid: int) -> bool:
+        """Whether the bucket has a segment of that generation. `near_zxid` only shortens the search."""
 
     def write_lineage(self, identity: ClusterIdentity, origin: GenerationOrigin, source: str) -> None:
         """Record in the bucket which data the generation begins from. `source` is the cluster record's field."""

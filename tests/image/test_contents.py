@@ -37,6 +37,7 @@ COPIES = {
     "zkboot-drill.service": "etc/systemd/system/zkboot-drill.service",
     "zkboot-drill.timer": "etc/systemd/system/zkboot-drill.timer",
     "zkboot-recover.timer": "etc/systemd/system/zkboot-recover.timer",
+    "zkboot-gap.path": "etc/systemd/system/zkboot-gap.path",
     "zkboot-watch.path": "etc/systemd/system/zkboot-watch.path",
     "zkboot-logs.service": "etc/systemd/system/zkboot-logs.service",
     "zkboot-stream.service": "etc/systemd/system/zkboot-stream.service",

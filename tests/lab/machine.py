@@ -24,6 +24,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from tests.lab import forked, node, processes
+from zkboot.stream import upload_progress
 from zkboot.upkeep import first_backup_request
 
 PR_SET_CHILD_SUBREAPER = 36  # prctl(2)
@@ -49,6 +50,7 @@ class Init:
         self.next_recover = self.next_stream = 0.0  # monotonic
         self.next_backup = time.monotonic() + self.spec["first_backup"]
         self.requested = 0.0  # when the seed last asked for the first backup
+        self.gap_found = 0.0  # when the file changed that the image's zkboot-gap.path names
         self.server = 0
         self.watched: tuple[float, ...] = ()  # when the files changed that the image's zkboot-watch.path names
         self.stopping = False
@@ -64,6 +66,7 @@ class Init:
             self.watch_server()
             self.watch_files()
             self.watch_backup_request()
+            self.watch_gap()
             self.start_what_is_due()
             ready, _, _ = select.select([0, wake, asking, *self.asked.values()], [], [], POLL_INTERVAL_SECONDS)
             if 0 in ready and not os.read(0, 1):
@@ -140,6 +143,12 @@ class Init:
         elif requested and requested != self.requested:
             self.start_backup_check()
         self.requested = requested
+
+    def watch_gap(self) -> None:
+        found = processes.mtime_or_zero(Path(upload_progress.get_gap_path(self.spec["run_dir"])))
+        if found != self.gap_found:
+            self.start_backup_check()
+        self.gap_found = found
 
     def start_backup_check(self) -> None:
         """Like systemd, ignore the order if a check is running."""
@@ -222,11 +231,20 @@ class Init:
         self.end([pid for pid, job in self.running.items() if job == "stream"])
         self.end(processes.machine_pids(os.getpid(), str(self.root)))
         if self.spec["command"][-1] == node.__name__ and not (self.root / REBOOT_MARKER).exists():
+            self.announce_power_off()
             self.start_zkboot(["shutdown"], "shutdown")
             seconds = float(self.spec["environment"].get("ZKBOOT_LAB_SHUTDOWN", STOP_TIMEOUT_SECONDS))
             self.wait_for([pid for pid, job in self.running.items() if job == "shutdown"], seconds)
         processes.kill_all(os.getpid(), str(self.root))
         self.say("power off")
+
+    def announce_power_off(self) -> None:
+        """Give the remaining programs of this boot a `systemctl` that lists the job of a power-off, as systemd's does."""
+        systemctl = self.root / "powering-off/systemctl"
+        systemctl.parent.mkdir(exist_ok=True)
+        systemctl.write_text("#!/bin/sh\necho JOB UNIT TYPE STATE\necho 1 poweroff.target start waiting\n")
+        systemctl.chmod(0o755)
+        self.spec["environment"]["PATH"] = f"{systemctl.parent}:{self.environment()['PATH']}"
 
     def end(self, left: Collection[int]) -> None:
         processes.send_signal(left, signal.SIGCONT)

@@ -41,7 +41,7 @@ STORIES: dict[str, list[Example | Event]] = {
         Example("zkboot timers", "recovery every 3 s"),
         Example("zkboot recover", "healthy"),
         Example("zkboot stream", "sending transactions to", endless=True),
-        Example("zkboot shutdown", "neither stops nor terminates"),
+        Example("zkboot shutdown", "nothing was done"),
         events.encode_request,
         Example("zkboot answer look REQUEST", "healthy"),
         # There is no ensemble without zkboot here, so the check finds no server, and the adoption is not confirmed.

@@ -135,8 +135,7 @@ def test_a_last_report_does_not_count_if_its_server_has_run_again(directed: Dire
 
 def test_a_member_that_reboots_starts_without_aws(directed: Director) -> None:
     (node,) = directed.grow(1)
-    directed.sim.shut_down(node.machine)
-    directed.wait(lambda: not node.up, "its end")
+    directed.sim.power_off(node)
     node.aws = False
     directed.sim.boot(node)
     directed.wait(lambda: directed.serves(node), "it serves")

@@ -67,17 +67,11 @@ def test_a_cycle_leaves_an_action_undone_that_its_caller_has_not_allowed(directe
     assert node.process() is None
 
 
-def test_the_shutdown_stops_no_server_unless_aws_ends_the_instance(directed: Director) -> None:
-    (node,) = directed.grow(1)
-    shutdown.write_shutdown_report_and_log_tail(node.world, node.settings)
-    assert node.process() is not None
-
-
 @pytest.mark.parametrize("desired", [0, 1])
 def test_only_the_end_of_the_whole_group_is_published(directed: Director, monkeypatch: pytest.MonkeyPatch, desired: int) -> None:
     (node,) = directed.grow(1)
     published: list[object] = []
     monkeypatch.setattr(node.world.backups, "publish_shutdown_report", published.append)
     directed.sim.fleet.desired, node.machine.lifecycle = desired, "Terminating:Proceed"
-    shutdown.write_shutdown_report_and_log_tail(node.world, node.settings)
+    shutdown.shut_down_node(node.world, node.settings)
     assert bool(published) == (desired == 0)

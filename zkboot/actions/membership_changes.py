@@ -11,6 +11,7 @@ from zkboot.actions.local_server import (
     stop_server,
     stop_server_and_quarantine_data,
 )
+from zkboot.actions.log_tail import try_upload_log_tail
 from zkboot.actions.state_writes import (
     claim_server_id,
     replace_observed_record,
@@ -201,12 +202,12 @@ def format_hook_not_waiting_hint(hook: str) -> str:
 
 
 def leave_ensemble(context: ActionContext) -> str:
-    """Leave the configuration and stop the server. The next cycle ends the lifecycle hook, or joins again."""
+    """Leave the configuration, stop the server, and upload its log tail. The next cycle ends the hook, or joins again."""
     # A leader that has left keeps its clients waiting until its next tick. It would not even close zkboot's session
     # before that tick, so the leader's server is stopped as soon as the change is committed.
     new_configuration = request_reconfiguration(context, lambda: stop_server(context) if context.view.is_leader else None)
     stop_server(context)
-    return format_reason_with_voters(context, new_configuration)
+    return format_reason_with_voters(context, new_configuration) + try_upload_log_tail(context)
 
 
 def require_quorum_without_this_node(context: ActionContext) -> None:
@@ -240,9 +241,10 @@ def require_no_new_data(context: ActionContext) -> None:
 def complete_termination_hook(context: ActionContext) -> None:
     """Stop the server, make the final backup if it is due, and complete the hook so that the termination continues."""
     stop_server(context)
+    upload_failure = try_upload_log_tail(context)  # another member may have removed this one, or the last upload has failed
     require_no_new_data(context)
     require_quorum_without_this_node(context)
-    context.log(context.decision.reason)
+    context.log(context.decision.reason + upload_failure)
     if context.decision.back_up:
         with step("last backup"):
             context.world.backups.make_final_backup(context.log, context.keep_alive)

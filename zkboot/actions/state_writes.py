@@ -88,15 +88,12 @@ def write_own_report(
     observation: Observation,
     view: ClusterView,
     holds: ReportedState,
-    is_shutdown_report: bool = False,
     closed_ports: Mapping[str, tuple[int, ...]] | None = None,
 ) -> Report:
     """Write this node's report by compare-and-set. For `empty`, the promise is first written to the root disk."""
     if holds is ReportedState.STOPPED:
         world.disk.record_promise()
-    report = build_own_report(observation, view, holds)._replace(
-        tls=world.tls.current_stage(), is_shutdown_report=is_shutdown_report
-    )
+    report = build_own_report(observation, view, holds)._replace(tls=world.tls.current_stage())
     if closed_ports is not None:
         report = report._replace(closed_ports=closed_ports)
     return records.write_report(world.store, settings.cluster, report)

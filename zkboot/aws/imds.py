@@ -76,8 +76,14 @@ class ImdsClient:
 
         The result is False for an instance that is in no group.
         """
-        state = self._get_optional("meta-data/autoscaling/target-lifecycle-state") or ""
+        state = self._read_target_state()
         return state == TERMINATED_STATE or state.startswith(WARM_POOL_STATE_PREFIX)
+
+    def is_target_state_terminated(self) -> bool:
+        return self._read_target_state() == TERMINATED_STATE
+
+    def _read_target_state(self) -> str:
+        return self._get_optional("meta-data/autoscaling/target-lifecycle-state") or ""
 
     def read_instance_id(self) -> str:
         return self._read_identity_document()["instanceId"]

@@ -35,6 +35,7 @@ def bootstrap(options: Namespace) -> int:
     the server serves as a member. It never starts an empty ensemble in place of an existing one. The command fails after
     timing.bootstrap_timeout, and the recovery timer then continues the work.
     """
+    from zkboot.host.systemd import is_powering_off
     from zkboot.loop import cycle_commands
     from zkboot.settings.suspicious_values import find_setting_warnings
 
@@ -42,7 +43,14 @@ def bootstrap(options: Namespace) -> int:
         make_logger(options)(f"zkboot {__version__} sets up this instance for cluster {settings.cluster}")
         for warning in find_setting_warnings(settings):
             make_logger(options)(f"WARNING: {warning}")
-        return cycle_commands.bootstrap_node(world, settings, log, after_cycle=make_first_backup_starter(settings))
+        return cycle_commands.bootstrap_node(
+            world,
+            settings,
+            log,
+            make_first_backup_starter(settings),
+            # cloud-init leaves this process running at a power-off, while `zkboot shutdown` needs the node lock.
+            lambda: is_lock_awaited(settings.node.state_dir) and is_powering_off(),
+        )
 
     return run_loop_under_node_lock(options, run)
 
@@ -164,18 +172,24 @@ def ship(options: Namespace) -> int:
 
 @command(HelpGroup.SYSTEMD, "zkboot shutdown")
 def shutdown(options: Namespace) -> int:
-    """Upload the shutdown report and the log tail before the instance ends.
+    """Upload the log tail and the shutdown report while the machine powers off.
 
-    If EC2 stops or terminates this instance, the command stops the server. It then uploads a report of what the disk holds, and
-    the end of the transaction log. With the shutdown reports of a majority of the voters, zkboot can prove that no write was
-    lost. At any other time, including a reboot, the command does nothing.
+    EC2 powers an instance off before it stops or terminates it. The command then uploads the end of the transaction log, and a
+    voter also reports what its disk holds. With the shutdown reports of a majority of the voters, zkboot can prove that no write
+    was lost. At any other time, including a reboot, the command does nothing.
     """
-    from zkboot.loop.shutdown import shut_down_node
+    from zkboot.host.systemd import is_powering_off
+
+    log = make_logger(options)
+    if not is_powering_off():
+        log("nothing was done: systemd does not say that this machine powers off")
+        return EXIT_DONE
+
+    from zkboot.loop.shutdown import STOP_SECONDS, shut_down_node
     from zkboot.zookeeper.data.snapshot_verifier import SealOnlyVerifier
     from zkboot.zookeeper.disk import NodeDisk
 
     settings = load_command_settings(options)
-    log = make_logger(options)
-    with hold_node_lock(settings.node.state_dir, 10.0, log, SystemClock()):
-        log(shut_down_node(build_world(settings)._replace(disk=NodeDisk(settings, SealOnlyVerifier)), settings))
+    world = build_world(settings)._replace(disk=NodeDisk(settings, SealOnlyVerifier))
+    log(shut_down_node(world, settings, lambda: hold_node_lock(settings.node.state_dir, STOP_SECONDS, log, SystemClock())))
     return EXIT_DONE

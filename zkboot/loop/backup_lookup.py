@@ -1,7 +1,8 @@
 """This module adds the best backup to an observation. The search is slow, so it runs only if it can affect the decision."""
 
+from zkboot.errors import UnknownFact
 from zkboot.loop.unknown_facts import read_or_unknown
-from zkboot.model import BackupSummary, ClusterRecord, Observation, Unknown
+from zkboot.model import BackupSummary, ClusterIdentity, ClusterRecord, Observation, StreamEnds, Unknown
 from zkboot.policy import apply_due_report, data_loss, plan_cycle
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.dead_hosts import view_after_termination, waits_for_dead_hosts
@@ -27,9 +28,7 @@ def add_backup_if_relevant(world: World, observation: Observation) -> Observatio
     needs_backup_now = ROWS_BY_NUMBER[decision.row].needs_newest_backup
     if observation.quorum is None and not needs_backup_now and waits_for_dead_hosts(ClusterView(observation), decision):
         return add_facts_for_dead_hosts(world, observation, record)
-    observation = observation._replace(
-        backup=read_or_unknown(lambda: find_best_backup(world, ClusterView(apply_due_report(observation)[1]), record))
-    )
+    observation = add_best_backup(world, observation, ClusterView(apply_due_report(observation)[1]), record)
     return observation if observation.move_notice else add_copy_bucket_facts(world, observation, record)
 
 
@@ -55,11 +54,10 @@ def add_copy_bucket_facts(world: World, observation: Observation, record: Cluste
 def add_facts_for_dead_hosts(world: World, observation: Observation, record: ClusterRecord) -> Observation:
     """Add what a recovery will find in the buckets once the dead hosts are terminated, and how long their hooks wait."""
     afterwards = view_after_termination(ClusterView(apply_due_report(observation)[1]))
-    backup = read_or_unknown(lambda: find_best_backup(world, afterwards, record))
-    afterwards = ClusterView(afterwards.observation._replace(backup=backup))
+    observation = add_best_backup(world, observation, afterwards, record)
+    afterwards = ClusterView(afterwards.observation._replace(backup=observation.backup, streamed_zxid=observation.streamed_zxid))
     hook = observation.resource_names.termination_hook
     return observation._replace(
-        backup=backup,
         newer_backup_in_copy=find_newer_backup_in_copy(world, afterwards, record),
         termination_timeout=read_or_unknown(lambda: world.group.get_hook_timeout(hook)) if hook else 0.0,
     )
@@ -76,6 +74,29 @@ def newest_known_zxid(view: ClusterView) -> int:
     return max([view.newest_backup.zxid if view.newest_backup else 0, *(held.rank[1] for held in view.ranked_survivor_data)])
 
 
+def add_best_backup(world: World, observation: Observation, view: ClusterView, record: ClusterRecord) -> Observation:
+    """Add the best backup for a recovery in that view, and the stream's end, which may contradict the view's final data."""
+    try:
+        streamed_zxid = read_streamed_zxid(world, view)
+        backup = find_best_backup(world, ClusterView(view.observation._replace(streamed_zxid=streamed_zxid)), record)
+    except UnknownFact as error:
+        return observation._replace(backup=Unknown(str(error)))
+    return observation._replace(backup=backup, streamed_zxid=streamed_zxid)
+
+
+def read_streamed_zxid(world: World, view: ClusterView) -> int:
+    """Return the stream's last committed transaction, if the final data of a voter lacks it; else 0. Raises UnknownFact."""
+    ends = [zxid for _, zxid in data_loss.list_final_ranks(data_loss.view_of_last_generation_with_writes(view))]
+    return list_stream_ends(world, view, min(ends)).committed_zxid if ends else 0
+
+
+def list_stream_ends(world: World, view: ClusterView, after_zxid: int) -> StreamEnds:
+    """Return the ends in the stream of the last generation that may have writes. Raises UnknownFact."""
+    record = data_loss.view_of_last_generation_with_writes(view).record
+    assert record is not None
+    return world.backups.list_stream_ends(ClusterIdentity(record.cluster_id, record.generation), max(after_zxid, 0))
+
+
 def find_best_backup(world: World, view: ClusterView, record: ClusterRecord) -> BackupSummary | None:
     """Return the state in the bucket that provably has every acknowledged write, else the newest state. Raises UnknownFact."""
 
@@ -85,12 +106,13 @@ def find_best_backup(world: World, view: ClusterView, record: ClusterRecord) -> 
 
     lossless = find_first_restorable(data_loss.lossless_log_ends_to_search(view))
     newest = world.backups.find_newest_restorable(record.cluster_id)
-    # Members that came back from snapshots, and never served again, have reported less than their stream has.
+    # A backup may have more than the members have reported, if they came back from snapshots and have no stream.
     if lossless and not (newest and newest.identity == lossless.identity and newest.zxid > lossless.zxid):
         return lossless
     if newest is None:
         return None
-    return find_first_restorable(data_loss.reported_log_ends_after(view, newest.zxid)) or newest
+    tail_zxids = list_stream_ends(world, view, newest.zxid).tail_zxids
+    return find_first_restorable(data_loss.known_log_ends_after(view, newest.zxid, tail_zxids)) or newest
 
 
 def can_backup_affect_decision(observation: Observation) -> bool:

@@ -108,7 +108,13 @@ def nothing_created_suffix(result: CycleResult) -> str:
     return " and created nothing" if result.observation is not None and result.observation.record is None else ""
 
 
-def bootstrap_node(world: World, settings: Settings, log: CycleLogger, after_cycle: CycleCallback | None = None) -> int:
+def bootstrap_node(
+    world: World,
+    settings: Settings,
+    log: CycleLogger,
+    after_cycle: CycleCallback | None = None,
+    is_shutdown_waiting: Callable[[], bool] = lambda: False,
+) -> int:
     """Wait until the group is complete, then run cycles until this node serves as a member and its launch hook is completed."""
     timeout = settings.timing.bootstrap_timeout
     may_have_created = False
@@ -116,7 +122,7 @@ def bootstrap_node(world: World, settings: Settings, log: CycleLogger, after_cyc
     def is_done(result: CycleResult) -> bool:
         nonlocal may_have_created
         may_have_created = may_have_created or result.decision.row not in ROWS_BEFORE_CREATION
-        return is_healthy(result) or result.decision.action is Action.HALT
+        return is_healthy(result) or result.decision.action is Action.HALT or is_shutdown_waiting()
 
     result = run_cycles_until(
         world,
@@ -126,7 +132,7 @@ def bootstrap_node(world: World, settings: Settings, log: CycleLogger, after_cyc
         is_done,
         after_cycle,
     )
-    if result.exit_code != EXIT_WAITING:
+    if result.exit_code != EXIT_WAITING or is_shutdown_waiting():
         return result.exit_code
     log(
         with_timeout_message(

@@ -1,91 +1,151 @@
-"""`zkboot shutdown` writes a voter's shutdown report and uploads its log tail, before EC2 stops or terminates the instance.
+"""`zkboot shutdown` uploads this node's log tail and writes its shutdown report, while the machine powers off.
 
-`zkboot.policy.data_loss` says what the report and the log tail prove. Time is short, so this reads fewer facts than a cycle does.
+`zkboot.policy.orderly_end` says who uploads what. No cycle follows, and any call may fail or hang. So the upload and the report
+run side by side, and neither needs anything that only the other one needs.
 """
 
-from zkboot.actions.state_writes import write_own_report
-from zkboot.errors import AccessDenied, StaleState, UnknownFact
-from zkboot.loop.unknown_facts import read_or_unknown
-from zkboot.model import Disk, DiskState, Observation, ReportedState, ServerProcess, Unknown
-from zkboot.policy import data_loss
+from collections.abc import Callable
+from contextlib import AbstractContextManager, ExitStack, nullcontext
+from functools import partial
+from typing import TypeVar
+
+from zkboot import parallel
+from zkboot.actions.log_tail import upload_log_tail
+from zkboot.errors import AccessDenied, StaleState, UnknownFact, ZkbootError
+from zkboot.model import Disk, Observation, Report, ReportedState, ServerProcess, Unknown
+from zkboot.policy import orderly_end
 from zkboot.policy.cluster_view import ClusterView
+from zkboot.policy.reports import build_own_report
 from zkboot.policy.trust import mark_damaged_if_foreign_disk
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
 from zkboot.world import World
 
-EC2_STATE_LAG_SECONDS = 20.0  # EC2 may still say `running` for this long; timing.consistency caps the wait
-RETRY_TIMEOUT_SECONDS = 40.0  # zkboot-shutdown.service allows 60 seconds
+T = TypeVar("T")
+
+TOTAL_SECONDS = 55.0  # zkboot-shutdown.service allows 60 seconds
+RETRY_SECONDS = 40.0  # no further attempt begins after this time
+STOP_SECONDS = 20.0  # for the node lock and the server's stop
+OPTIONAL_CALL_SECONDS = 5.0  # for a call without which the work can go on
+NOT_ASKED = Unknown("not asked")
 
 
-def shut_down_node(world: World, settings: Settings) -> str:
-    """Write the shutdown report, upload the log tail, and return the log message.
+def shut_down_node(world: World, settings: Settings, node_lock: Callable[[], AbstractContextManager[None]] = nullcontext) -> str:
+    """Upload the log tail, write the shutdown report, and return the log message. The caller knows that the machine powers off.
 
-    No cycle follows, so a failure is retried here. Raises UnknownFact, StaleState.
+    Raises UnknownFact with that message if a part has failed.
     """
-    deadline = world.clock.monotonic() + RETRY_TIMEOUT_SECONDS
-    ec2_lag_deadline = world.clock.monotonic() + min(EC2_STATE_LAG_SECONDS, settings.timing.consistency)
-    while True:
-        try:
-            return write_shutdown_report_and_log_tail(world, settings, ec2_lag_deadline)
-        except (UnknownFact, StaleState) as error:
-            if isinstance(error, AccessDenied) or world.clock.monotonic() >= deadline:
-                raise
-        world.clock.sleep(1.0)
+    retry = partial(retry_until_power_off, world, world.clock.monotonic())
+    with ExitStack() as held:
+
+        def stop_server() -> None:
+            held.enter_context(node_lock())
+            with step("stop"):
+                if world.server.inspect_process().running:  # systemd has stopped it, and a needless stop could fail
+                    world.server.stop()
+
+        stopped = attempt(stop_server, STOP_SECONDS, "the server's stop")
+        disk = world.disk.inspect()
+
+        def write_report() -> Report | str | Unknown:
+            if isinstance(stopped, Unknown):  # the server may still log a transaction, or another zkboot may start it
+                return stopped
+            return retry(lambda: write_shutdown_report(world, settings, disk), "the report")
+
+        def upload() -> Report | str | Unknown:
+            return retry(lambda: upload_log_tail_with_or_without_record(world, settings, disk), "the upload")
+
+        report, uploaded = parallel.map_in_threads(lambda job: job(), (write_report, upload), 2)
+        published = None
+        if isinstance(report, Report) and report.data is not None and not isinstance(uploaded, Unknown):
+            published = retry(partial(publish_report_if_group_ends, world, report), "the report for a planned move")
+    parts = [
+        describe_report(report),
+        f"the log may not be sent: {uploaded.why}" if isinstance(uploaded, Unknown) else str(uploaded),
+    ]
+    if isinstance(published, Unknown):
+        parts.append(f"a planned move cannot rely on this report: {published.why}")
+    if any(isinstance(outcome, Unknown) for outcome in (report, uploaded, published)):
+        raise UnknownFact("; ".join(parts))
+    return "; ".join(parts)
 
 
-def write_shutdown_report_and_log_tail(world: World, settings: Settings, ec2_lag_deadline: float = 0.0) -> str:
-    """Make one attempt to write the shutdown report and upload the log tail, and return the log message.
+def describe_report(report: Report | str | Unknown) -> str:
+    if not isinstance(report, Report):
+        return f"no last report is written: {report.why if isinstance(report, Unknown) else report}"
+    end = f"has stopped at transaction {report.data.zxid:#x}" if report.data else "has never run"
+    return f"server {report.server_id} {end}, and its last report is written"
 
-    Until `ec2_lag_deadline` (in seconds since boot), this waits for AWS to confirm that the instance stops or terminates.
-    """
-    view = observe_for_shutdown(world, settings)
-    while not data_loss.instance_is_shutting_down(view) and world.clock.monotonic() < ec2_lag_deadline:
-        world.clock.sleep(1.0)
-        view = observe_for_shutdown(world, settings)
-    if data_loss.instance_is_shutting_down(view):
-        with step("stop"):
-            world.server.stop()
-        disk = mark_damaged_if_foreign_disk(world.disk.inspect(), view.record, view.observation.me.instance_id)
-        view = ClusterView(view.observation._replace(disk=disk))
-    end_zxid = data_loss.zxid_that_unstarted_seed_must_upload(view)
-    if end_zxid is not None:
-        assert view.observation.disk.identity is not None
-        with step("send rest"):
-            world.backups.upload_log_tail(view.observation.disk.identity, view.observation.disk.server_id or 0, end_zxid)
-        return f"this seed has not started: its log is sent up to transaction {end_zxid:#x}, for the next one"
-    if why := data_loss.why_no_shutdown_report(view):
-        return f"no last report is written: {why}"
-    with step("report last"):  # the report comes first, because it helps even if no time is left for the log tail
-        report = write_own_report(world, settings, view.observation, view, ReportedState.STOPPED, is_shutdown_report=True)
-    assert report.identity is not None and report.server_id is not None and report.data is not None
-    with step("send rest"):
-        world.backups.upload_log_tail(report.identity, report.server_id, report.data.zxid)
-    if data_loss.is_terminating_without_replacement(view):
+
+def attempt(task: Callable[[], T], seconds: float, description: str) -> T | Unknown:
+    """Return the task's result, or why it has failed or has not ended in time."""
+    try:
+        return parallel.call_with_timeout(task, seconds, description)
+    except ZkbootError as error:
+        return Unknown(str(error))
+
+
+def retry_until_power_off(world: World, began_at: float, task: Callable[[], T], description: str) -> T | Unknown:
+    """Repeat the task while a failure may pass, and while the shutdown that began at `began_at` has time left."""
+
+    def repeat() -> T:
+        while True:
+            try:
+                return task()
+            except (UnknownFact, StaleState) as error:
+                if isinstance(error, AccessDenied) or world.clock.monotonic() >= began_at + RETRY_SECONDS:
+                    raise
+            world.clock.sleep(1.0)
+
+    return attempt(repeat, began_at + TOTAL_SECONDS - world.clock.monotonic(), description)
+
+
+def upload_log_tail_with_or_without_record(world: World, settings: Settings, disk: Disk) -> str:
+    stored = attempt(lambda: records.read_record(world.store, settings.cluster), OPTIONAL_CALL_SECONDS, "reading the record")
+    return upload_log_tail(world, disk, None if stored is None or isinstance(stored, Unknown) else stored[0])
+
+
+def write_shutdown_report(world: World, settings: Settings, disk: Disk) -> Report | str:
+    """Write the shutdown report and return it, or return why this node has none. Raises UnknownFact, StaleState."""
+    view = ClusterView(observe_for_shutdown(world, settings, disk))
+    if why := orderly_end.why_no_shutdown_report(view):
+        return why
+    with step("report last"):
+        promise = attempt(world.disk.record_promise, OPTIONAL_CALL_SECONDS, "writing the promise")
+        # Without the promise on its disk, an instance that boots again would start its server while S3 is away.
+        if isinstance(promise, Unknown) and not world.metadata.is_target_state_terminated():
+            raise UnknownFact(f"this instance may boot again, and cannot store its promise to stay stopped: {promise.why}")
+        report = build_own_report(view.observation, view, ReportedState.STOPPED)
+        return records.write_report(
+            world.store, settings.cluster, report._replace(tls=world.tls.current_stage(), is_shutdown_report=True)
+        )
+
+
+def publish_report_if_group_ends(world: World, report: Report) -> None:
+    """Copy the report beside the stream, for a planned move. Only this needs Auto Scaling and EC2. Raises UnknownFact."""
+    group = world.group.describe_group(frozenset({report.instance_id}))
+    if orderly_end.is_terminating_without_replacement(group, report.instance_id):
         world.backups.publish_shutdown_report(report)
-    return f"server {report.server_id} has stopped at transaction {report.data.zxid:#x}, and its last report is written"
 
 
-def observe_for_shutdown(world: World, settings: Settings) -> ClusterView:
-    """Read the record, the group and this node's report. The disk is read later, when the server has stopped."""
+def observe_for_shutdown(world: World, settings: Settings, disk: Disk) -> Observation:
+    """Read the record and this node's report. Time is short, so a cycle's other facts stay unknown."""
     me = world.metadata.get_instance_identity()
     record, _, date = records.read_record_with_date(world.store, settings.cluster) or (None, "", 0.0)
     own_report = records.read_report(world.store, settings.cluster, me.instance_id)
-    group = world.group.describe_group(frozenset({me.instance_id}))
-    observation = Observation(
+    return Observation(
         me=me,
         limits=settings.build_policy_limits(),
         cluster=settings.cluster,
-        terminating=read_or_unknown(world.metadata.is_terminating),
+        terminating=NOT_ASKED,
         record=record,
         reports={me.instance_id: own_report} if own_report else {},
-        group=group,
+        group=NOT_ASKED,
         witnesses=(),
         backup=None,
-        disk=Disk(DiskState.UNKNOWN),
+        disk=mark_damaged_if_foreign_disk(disk, record, me.instance_id),
         server=ServerProcess(),
-        quorum=Unknown("not asked"),
+        quorum=NOT_ASKED,
         date=date,
     )
-    return ClusterView(observation)

@@ -40,6 +40,7 @@ from zkboot.model.facts import (
     Quorum,
     ServerHealth,
     ServerProcess,
+    StreamEnds,
     Symptom,
     Unknown,
 )
@@ -112,6 +113,7 @@ __all__ = [
     "Server",
     "ServerHealth",
     "ServerProcess",
+    "StreamEnds",
     "Symptom",
     "TlsStage",
     "Unknown",

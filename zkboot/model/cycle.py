@@ -62,6 +62,7 @@ class Observation(NamedTuple):
     desired_tls_stage: TlsStage = TlsStage.PLAIN  # by this node's settings
     move_notice: str = ""  # says that the cluster's data continues elsewhere; read together with the backup
     is_forked: bool = False  # the members have served other transactions than the stream has; read together with the backup
+    streamed_zxid: int = 0  # the last committed transaction in the generation's stream; read together with the backup
     listed_in_dns: bool | Unknown = False  # a DNS record leads to this node; read only while it is terminating
     ssm_marker: str = ""  # the entry of `witnesses` that is in SSM
     asked_to_leave: bool = False  # this instance counts as terminating because of `zkboot leave`

@@ -222,6 +222,13 @@ class BackupSummary(NamedTuple):
         return f"{self.name}@{self.zxid:#x}{adopter}" if self.streamed else self.name
 
 
+class StreamEnds(NamedTuple):
+    """Where the objects of a generation's stream end, whether or not a restore gets that far."""
+
+    committed_zxid: int = 0  # the last transaction that a serving voter has uploaded
+    tail_zxids: frozenset[int] = frozenset()  # the last transaction of each part of a log tail, which may be only a proposal
+
+
 class ConditionAge(NamedTuple):
     """How long this node has seen a condition hold without interruption."""
 

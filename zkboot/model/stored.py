@@ -147,7 +147,9 @@ class Report(NamedTuple):
     modified: float = 0.0
     tls: int = 0  # the `TlsStage` of its server
     observers: bool = False  # its zkboot knows the observers' group
-    is_shutdown_report: bool = False  # if so, `data` is undamaged, and is all that the server has ever logged
+    is_shutdown_report: bool = (
+        False  # if so, `data` is undamaged, and is all that the server has ever logged; None if it never ran
+    )
     desired_tls_stage: int | None = None  # by its settings; None if its zkboot knows no rolling restarts
     # The ports to which this voter cannot connect, for each instance that it has probed. None if its zkboot has never probed.
     closed_ports: Mapping[str, tuple[int, ...]] | None = None

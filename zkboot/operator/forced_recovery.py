@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from zkboot.actions.seeding import build_next_generation_record, build_restore_record
 from zkboot.actions.state_writes import replace_observed_record, write_own_report
 from zkboot.errors import AccessDenied, DamagedData, StaleState, UnknownFact, remaining_work_on_signal
-from zkboot.loop.backup_lookup import is_current_data_forked
+from zkboot.loop.backup_lookup import is_current_data_forked, read_streamed_zxid
 from zkboot.loop.cycle import CycleLogger, CycleResult
 from zkboot.loop.cycle_commands import bootstrap_node
 from zkboot.loop.fact_gathering import ObservedState, observe_cluster
@@ -174,7 +174,8 @@ def record_self_as_seed(world: World, settings: Settings, intended: ClusterRecor
         write_own_report(world, settings, observation, context.view, ReportedState.JOINING)
     if command == "restore":
         backup = world.backups.describe_backup(record.intent.source)
-        is_lossless = not is_forked and backup_is_lossless(context.view, backup)
+        view = ClusterView(observation._replace(is_forked=is_forked, streamed_zxid=read_streamed_zxid(world, context.view)))
+        is_lossless = backup_is_lossless(view, backup)
         context = context._replace(decision=context.decision._replace(lossless=is_lossless))
         new_record = build_restore_record(context, backup, record.intent.source)
     elif command == "reseed":

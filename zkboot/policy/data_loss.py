@@ -7,35 +7,22 @@ a survivor of a lost majority, and for a terminated member that left a shutdown 
 
 A shutdown report is a promise to stay stopped. A member that boots again must replace the report before it starts its server.
 
+The proof assumes that no disk has forgotten what it has logged. It is void if the stream shows otherwise.
+
 Each proof is about one generation and the next. The proof outlives a seed that never starts, because no write is acknowledged
 meanwhile. What earlier generations have lost stays in the record.
 """
 
-from zkboot.model import BackupSummary, ClusterRecord, Configuration, DataLoss, DiskState, GenerationState, ReportedState, Server
+from collections.abc import Iterable
+
+from zkboot.model import BackupSummary, ClusterRecord, Configuration, DataLoss, GenerationState, ReportedState, Server
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.policy.conflicts import describe_identity_conflict
 from zkboot.policy.ranking import DataRank, has_every_acknowledged_write, with_later_proposals
 from zkboot.policy.terms import election_rank
 from zkboot.text import format_time
 from zkboot.zxids import epoch_of
 
 MAX_RECORDED_LOSSES = 5  # losses of earlier generations in the record
-
-
-def instance_is_shutting_down(view: ClusterView) -> bool:
-    """Whether AWS stops or terminates this instance. A member that only reboots promises nothing: it must start without AWS."""
-    instance = view.group.instances.get(view.observation.me.instance_id) if view.group else None
-    if view.observation.terminating is True:  # this fact is from the instance metadata, which does not lag as EC2's API may
-        return True
-    return instance is not None and (
-        instance.state in ("shutting-down", "stopping") or instance.lifecycle == "Terminating:Proceed"
-    )
-
-
-def is_terminating_without_replacement(view: ClusterView) -> bool:
-    """Whether this instance is terminated, and its group launches no other."""
-    instance = view.group.instances.get(view.observation.me.instance_id) if view.group and view.group.desired == 0 else None
-    return instance is not None and (instance.state == "shutting-down" or instance.lifecycle == "Terminating:Proceed")
 
 
 def generation_may_have_writes(record: ClusterRecord) -> bool:
@@ -48,40 +35,6 @@ def inherited_lossless_zxid(record: ClusterRecord | None) -> int | None:
     if record is None or generation_may_have_writes(record) or record.origin is None or not record.origin.whole:
         return None
     return record.origin.zxid
-
-
-def zxid_that_unstarted_seed_must_upload(view: ClusterView) -> int | None:
-    """Return the zxid up to which a seed uploads its log if it is shut down before its start, or None if it uploads nothing.
-
-    Such a seed may have the only replica of these transactions.
-    """
-    disk = view.observation.disk
-    has_seed_data = (
-        instance_is_shutting_down(view)
-        and view.is_seed
-        and disk.state is DiskState.DATA
-        and view.data_is_current(disk.identity)
-        and not describe_identity_conflict(view)
-    )
-    reseeds_from_disk = view.record is not None and view.record.state is GenerationState.RESEEDING and not view.record.source
-    return inherited_lossless_zxid(view.record) if has_seed_data and reseeds_from_disk else None
-
-
-def why_no_shutdown_report(view: ClusterView) -> str:
-    """Return why this node, whose server is stopped, writes no shutdown report, or "" if it writes one."""
-    disk = view.observation.disk
-    if not instance_is_shutting_down(view):
-        return "EC2 neither stops nor terminates this instance"
-    if view.record is None or not generation_may_have_writes(view.record) or describe_identity_conflict(view):
-        return "no generation is known that has begun to serve"
-    if (
-        disk.state is not DiskState.DATA
-        or not view.disk_is_of_current_generation
-        or disk.data is None
-        or disk.data.committed is None
-    ):
-        return f"this disk holds no whole data of generation {view.record.generation}"
-    return "" if view.own_voter_entry is not None else "this node is no voter"
 
 
 def rank_of_final_data(view: ClusterView, voter: Server) -> DataRank | None:
@@ -118,6 +71,12 @@ def view_of_last_generation_with_writes(view: ClusterView) -> ClusterView:
     return ClusterView(view.observation._replace(record=former))
 
 
+def list_final_ranks(view: ClusterView) -> set[DataRank]:
+    """Return the epoch and zxid of each voter whose final data is known."""
+    voters = (voter for configuration in possible_quorum_configurations(view) for voter in configuration.voters)
+    return set(filter(None, (rank_of_final_data(view, voter) for voter in voters)))
+
+
 def data_is_lossless(view: ClusterView, data_rank: DataRank) -> bool:
     """Whether data with that epoch and zxid provably has every acknowledged write."""
     if view.observation.is_forked:  # each of the two pasts lacks writes of the other
@@ -126,7 +85,10 @@ def data_is_lossless(view: ClusterView, data_rank: DataRank) -> bool:
         return data_rank[1] >= lossless_zxid
     view = view_of_last_generation_with_writes(view)
     return has_every_acknowledged_write(
-        data_rank, possible_quorum_configurations(view), lambda voter: rank_of_final_data(view, voter)
+        data_rank,
+        possible_quorum_configurations(view),
+        lambda voter: rank_of_final_data(view, voter),
+        view.observation.streamed_zxid,
     )
 
 
@@ -142,26 +104,25 @@ def lossless_log_ends_to_search(view: ClusterView) -> list[DataRank]:
     """
     if view.ranked_survivor_data and data_is_lossless(view, view.ranked_survivor_data[0].rank):
         return []
-    final_ranks = {
-        rank_of_final_data(view, voter)
-        for configuration in possible_quorum_configurations(view)
-        for voter in configuration.voters
-    }
+    final_ranks = list_final_ranks(view)
     if (lossless_zxid := inherited_lossless_zxid(view.record)) is not None:
         final_ranks = {(epoch_of(lossless_zxid), lossless_zxid)}
-    return sorted((end for end in final_ranks if end is not None and data_is_lossless(view, end)), reverse=True)
+    return sorted((end for end in final_ranks if data_is_lossless(view, end)), reverse=True)
 
 
-def reported_log_ends_after(view: ClusterView, after_zxid: int) -> list[DataRank]:
-    """Return the ends of logs after a zxid that shutdown reports or the generation's origin name, newest first.
+def known_log_ends_after(view: ClusterView, after_zxid: int, tail_zxids: Iterable[int]) -> list[DataRank]:
+    """Return the ends of logs after a zxid, newest first: those of shutdown reports, of log tails and of the generation's origin.
 
-    A restore up to such an end loses fewer writes, even if it is not provably lossless.
+    A restore up to such an end loses fewer writes, even if it is not provably lossless. As in ZooKeeper's own election, a log
+    tail loses against a disk of a later epoch that ends earlier: that epoch's leader has discarded the tail's last proposals.
     """
     ends = [
         election_rank(data)
         for instance_id, data in view.data_by_instance.items()
         if view.instance_is_terminated(instance_id) and view.reports[instance_id].is_shutdown_report
     ]
+    disks = [election_rank(data) for data in view_of_last_generation_with_writes(view).data_by_instance.values()]
+    ends += [(epoch_of(end), end) for end in tail_zxids if not any(epoch > epoch_of(end) and zxid < end for epoch, zxid in disks)]
     origin = view.record.origin if view.record else None
     if origin and origin.parent:
         ends.append((epoch_of(origin.zxid), origin.zxid))

@@ -192,7 +192,12 @@ def restore_is_safe_enough(view: ClusterView) -> bool:
 def new_creation_is_safe_enough(view: ClusterView) -> bool:
     """Whether `ensemble.require_lossless` allows an empty cluster in place of a creation that has lost its seed."""
     assert view.record is not None
-    return not view.observation.limits.require_lossless or not generation_may_have_writes(view.record)
+    report = view.reports.get(view.record.seed)
+    # Only a seed whose server has never run writes a shutdown report without data.
+    seed_never_ran = report is not None and report.is_shutdown_report and report.data is None
+    is_of_this_generation = report is not None and report.identity == (view.record.cluster_id, view.record.generation)
+    has_no_writes = not generation_may_have_writes(view.record) or (seed_never_ran and is_of_this_generation)
+    return not view.observation.limits.require_lossless or has_no_writes
 
 
 def copy_bucket_is_ahead(view: ClusterView) -> bool:

@@ -7,6 +7,7 @@ from zkboot.model import ClusterIdentity, ClusterRecord, Configuration, DiskData
 from zkboot.policy.terms import election_rank
 
 DataRank = tuple[int, int]  # epoch and zxid: the higher, the newer
+AFTER_ALL_EPOCHS = 1 << 32
 
 
 class DataCopy(NamedTuple):
@@ -72,18 +73,28 @@ def with_later_proposals(newest: Configuration, disks: Iterable[DiskData]) -> li
 
 
 def has_every_acknowledged_write(
-    data_rank: DataRank, configurations: Sequence[Configuration], final_rank_of: Callable[[Server], DataRank | None]
+    data_rank: DataRank,
+    configurations: Sequence[Configuration],
+    final_rank_of: Callable[[Server], DataRank | None],
+    streamed_zxid: int,
 ) -> bool:
     """Whether data of that rank provably has every write that a majority of any of the configurations has acknowledged.
 
     The module `data_loss` explains the proof. `final_rank_of` returns the rank of a voter's final data, or None if it is unknown.
+    `streamed_zxid` is a transaction that the stream shows as committed, or 0. If the final data says that no majority has logged
+    that transaction, then disks have gone back, and they prove nothing.
     """
-    return bool(configurations) and all(
-        no_majority_can_be_newer(data_rank, filter(None, map(final_rank_of, c.voters)), len(c.voters)) for c in configurations
-    )
+
+    def no_majority_had_more(rank: DataRank) -> bool:
+        return all(
+            no_majority_can_be_newer(rank, filter(None, map(final_rank_of, c.voters)), len(c.voters)) for c in configurations
+        )
+
+    disks_have_gone_back = streamed_zxid > 0 and no_majority_had_more((AFTER_ALL_EPOCHS, streamed_zxid - 1))
+    return bool(configurations) and no_majority_had_more(data_rank) and not disks_have_gone_back
 
 
-def lossless_zxids_from_shutdown_reports(reports: Sequence[Report]) -> list[int]:
+def lossless_zxids_from_shutdown_reports(reports: Sequence[Report], streamed_zxid: int) -> list[int]:
     """Return the zxids of the log ends that these shutdown reports prove to have every acknowledged write, newest first."""
     disks = {(report.server_id, report.address): report.data for report in reports if report.data and report.data.committed}
     newest = max((data.committed for data in disks.values() if data.committed), key=lambda c: c.version, default=None)
@@ -93,5 +104,7 @@ def lossless_zxids_from_shutdown_reports(reports: Sequence[Report]) -> list[int]
     return [
         end[1]
         for end in ends
-        if has_every_acknowledged_write(end, configurations, lambda voter: final_ranks.get((voter.id, voter.address)))
+        if has_every_acknowledged_write(
+            end, configurations, lambda voter: final_ranks.get((voter.id, voter.address)), streamed_zxid
+        )
     ]

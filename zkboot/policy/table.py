@@ -539,7 +539,7 @@ ROWS = name_rows(
                 lambda view: majority_lost.cluster_never_had_data(view),
             ),
             (
-                "`ensemble.require_lossless` is off, or the lost seed has never started its server",
+                "`ensemble.require_lossless` is off, or the lost seed's server has provably never run",
                 lambda view: majority_lost.new_creation_is_safe_enough(view),
             ),
         ),

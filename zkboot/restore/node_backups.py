@@ -13,7 +13,7 @@ from zkboot.backup.repository import BackupRepository
 from zkboot.backup.restore_source import RestoreSource, parse_restore_source
 from zkboot.backup.verify import LogCallback
 from zkboot.errors import AccessDenied, DamagedData, UnknownFact, ZkbootError
-from zkboot.model import BackupSummary, ClusterIdentity, GenerationOrigin, Report
+from zkboot.model import BackupSummary, ClusterIdentity, GenerationOrigin, Report, StreamEnds
 from zkboot.restore import active_cluster, leftover_backups, seed_files
 from zkboot.restore.seed_files import summarize_backup, summarize_backup_with_stream
 from zkboot.settings.loading import Settings
@@ -61,6 +61,9 @@ class NodeBackups:
     def find_restorable_ending_at(self, cluster_id: str, zxid: int) -> BackupSummary | None:
         chain = log_tails.find_chain_through_log_tails(self._primary, cluster_id, zxid)
         return summarize_chain(chain) if chain is not None and chain.cluster_id == cluster_id else None
+
+    def list_stream_ends(self, identity: ClusterIdentity, after_zxid: int) -> StreamEnds:
+        return log_tails.list_stream_ends(self._primary, identity, after_zxid)
 
     def suggest_copy_bucket_restore(self, cluster_id: str, zxid: int) -> str:
         copy = self._buckets.copy
@@ -173,7 +176,10 @@ class NodeBackups:
             return backup_locations.open_read_only_repository(self._settings, source.location)
         return BackupRepository(self._primary.store, self._primary.location._replace(prefix=source.prefix))
 
-    # A shutdown
+    # An orderly end
+
+    def has_stream(self, identity: ClusterIdentity, near_zxid: int) -> bool:
+        return log_tails.has_stream(self._primary, identity, near_zxid)
 
     def upload_log_tail(self, identity: ClusterIdentity, server_id: int, zxid: int) -> None:
         self._buckets.upload_log_tail(self._open_log_reader(), identity, server_id, zxid)

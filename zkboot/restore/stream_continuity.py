@@ -82,11 +82,16 @@ def read_stream_extent(repository: BackupRepository, identity: ClusterIdentity, 
     return StreamExtent(last_zxid, None if current_at is None else max(now - current_at, 0.0), gap_end_zxid)
 
 
-def has_gap_after(repository: BackupRepository, backup: Manifest) -> bool:
-    """Whether the stream after a backup is known to have a gap. Then later writes can be restored only from a new backup."""
+def has_gap_after(repository: BackupRepository, backup: Manifest, missed_zxid: int) -> bool:
+    """Whether the stream after a backup is known to have a gap. Then later writes can be restored only from a new backup.
+
+    `missed_zxid` is a transaction that a member has missed in the stream, or 0. A gap up to there needs no grace period.
+    """
     identity = ClusterIdentity(backup.cluster_id, backup.generation)
-    with suppress(UnknownFact):
-        return repository.stream_enabled and read_stream_extent(repository, identity, backup.last).gap_end_zxid is not None
+    if repository.stream_enabled:
+        with suppress(UnknownFact):
+            extent = read_stream_extent(repository, identity, backup.last)
+            return extent.gap_end_zxid is not None or extent.last_zxid < missed_zxid
     return False
 
 

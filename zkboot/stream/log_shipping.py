@@ -35,6 +35,7 @@ FOLLOWER_INTERVAL_SECONDS = 3 * LEADER_INTERVAL_SECONDS
 HEARTBEAT_INTERVAL_SECONDS = 60.0  # after this long without an upload, an empty segment says that nothing was written
 SERVER_POLL_SECONDS = 1.0  # short, because what the server serves after an election may be on no other disk
 EARLIER_GENERATIONS_TO_CHECK = 3  # their segments are not uploaded again; a log hardly ever has transactions of older generations
+GAP_GRACE_SECONDS = 20.0  # in this time each other member has uploaded what this server got only in a snapshot
 MAX_UNSURE_TURNS = 3  # so often a server repeats the check for a fork if its logs cannot tell
 
 LogCallback = Callable[[str], None]
@@ -130,6 +131,7 @@ class LogShipper:
         self._last_segment_start = 0  # the zxid that this node's last segment with transactions follows
         self._checked_term: tuple[object, ...] = ()  # the server's term in which its data was last checked for a fork
         self._unsure_turns = 0
+        self._unlogged_zxids: list[tuple[float, int]] = []  # the last zxid of each range that this server skipped, and when
         self.is_forked = False  # the generation has a fork marker in this bucket
         self.max_defer_seconds = 0.0  # how long transactions that change no znode may wait for the next segment
 
@@ -155,6 +157,28 @@ class LogShipper:
             self._log(f"the stream to {self._bucket.bucket} goes on, after {time.monotonic() - self._failed_since:.0f} s")
             self._failed_since = 0.0
         return True
+
+    def find_gap_zxid(self) -> int:
+        """Return a transaction that this server has not logged, and that nobody else has uploaded; else 0. Raises UnknownFact."""
+        if (
+            self._identity is None
+            or not self._unlogged_zxids
+            or time.monotonic() < self._unlogged_zxids[0][0] + GAP_GRACE_SECONDS
+        ):
+            return 0
+        zxid = self._unlogged_zxids[0][1]
+        is_uploaded = any(
+            segment.after_zxid < zxid <= segment.last_zxid
+            for start_key in (segments.build_listing_start_key(self._prefix, self._identity, start) for start in (zxid, 0))
+            for segment in segments.parse_segment_keys(
+                self._bucket.list(f"{start_key.rpartition('/')[0]}/", start_key),
+                self._prefix,
+                self._identity.cluster_id,
+                include_log_tails=True,
+            )
+        )
+        del self._unlogged_zxids[0]
+        return 0 if is_uploaded else zxid
 
     def forget_check(self) -> None:
         """Check for a fork again before the next upload. A server that has not served may come back with other data."""
@@ -190,6 +214,8 @@ class LogShipper:
             self._identity = status.identity
             self._unsent_batch = self._deferred_batch = None
             self._previous_served_zxid = self._last_transaction_ms = 0
+            log_start = self._reader.find_zxid_before_oldest_log()
+            self._unlogged_zxids = [(time.monotonic(), log_start)] if 0 < log_start == self._reader.reached_zxid else []
         reader = self._reader
         start_zxid = reached_zxid = reader.reached_zxid
         while batch := self._unsent_batch or reader.read_batch(status.zxid):
@@ -197,6 +223,7 @@ class LogShipper:
             if batch.after_zxid > reached_zxid:
                 missing_range = f"the transactions after 0x{reached_zxid:x}, up to 0x{batch.after_zxid:x}"
                 self._log(f"this server got {missing_range}, in a snapshot: other members send them, or the next backup has them")
+                self._unlogged_zxids.append((time.monotonic(), batch.after_zxid))
             reached_zxid = batch.last_zxid
             self._upload_or_defer(status, batch)
             self._unsent_batch = None
@@ -390,5 +417,9 @@ def _run_shipping_loop(
         if bucket_index == 0:  # both commands of the advice are about the primary bucket
             with suppress(OSError):
                 upload_progress.record_fork(settings.node.run_dir, shipper.is_forked)
+            with suppress(OSError, UnknownFact):  # the backup timer finds the gap too
+                if not stopping and (gap_zxid := shipper.find_gap_zxid()):
+                    log(f"the stream lacks the transaction {gap_zxid:#x}: a backup is made now, unless a later one exists")
+                    upload_progress.record_gap(settings.node.run_dir, gap_zxid)
         if stopping:
             return

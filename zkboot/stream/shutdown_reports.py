@@ -11,7 +11,7 @@ from zkboot.errors import DamagedData
 from zkboot.model import ClusterIdentity, Report
 from zkboot.policy.ranking import lossless_zxids_from_shutdown_reports
 from zkboot.record import json_format
-from zkboot.stream import fork_markers, lineage_markers, segments
+from zkboot.stream import fork_markers, lineage_markers, log_tails, segments
 
 REPORT_NAME_PATTERN = re.compile(r"last-[0-9]+\.json")
 
@@ -33,7 +33,13 @@ def find_lossless_end_zxids(repository: BackupRepository, identity: ClusterIdent
     A copy bucket may lack a later generation, so the result counts only if the cluster has not run since
     (`zkboot.restore.planned_move`). Raises UnknownFact.
     """
-    return lossless_zxids_from_shutdown_reports(read_shutdown_reports(repository, identity))
+    reports = read_shutdown_reports(repository, identity)
+    ends = [report.data.zxid for report in reports if report.data]
+    if not ends:
+        return []
+    return lossless_zxids_from_shutdown_reports(
+        reports, log_tails.list_stream_ends(repository, identity, min(ends)).committed_zxid
+    )
 
 
 def read_shutdown_reports(repository: BackupRepository, identity: ClusterIdentity) -> list[Report]:

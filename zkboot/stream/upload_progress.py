@@ -1,6 +1,7 @@
-"""Records on disk when this node last uploaded all its transactions, so that the metrics and `zkboot status` need no AWS call."""
+"""Records on disk how this node's uploads stand, so that the metrics, `zkboot status` and the backups learn it without AWS."""
 
 import threading
+from contextlib import suppress
 from typing import Any
 
 from zkboot import files, versioned_json
@@ -37,6 +38,23 @@ def has_recorded_fork(run_dir: str) -> bool:
 
 def _get_fork_path(run_dir: str) -> str:
     return f"{get_progress_folder(run_dir)}/forked"
+
+
+def record_gap(run_dir: str, zxid: int) -> None:
+    """Record that the stream lacks a committed transaction. zkboot-gap.path then starts a backup check. Raises OSError."""
+    files.make_folder(get_progress_folder(run_dir))
+    files.write_atomically(get_gap_path(run_dir), f"{zxid}\n")
+
+
+def read_gap_zxid(run_dir: str) -> int:
+    """Return the transaction that this node has last missed in the stream; 0 if there is none, or if that is unknown."""
+    with suppress(OSError, ValueError):
+        return int(files.read_text(get_gap_path(run_dir)) or 0)
+    return 0
+
+
+def get_gap_path(run_dir: str) -> str:
+    return f"{get_progress_folder(run_dir)}/gap"
 
 
 class UploadProgress:

@@ -23,7 +23,7 @@ from zkboot.errors import DamagedData, StaleState, UnknownFact
 from zkboot.restore import stream_continuity
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
-from zkboot.stream import fork_check, log_shipping
+from zkboot.stream import fork_check, log_shipping, upload_progress
 from zkboot.stream.committed_log import AFTER_ALL_ZXIDS
 from zkboot.text import format_size
 from zkboot.upkeep import cold_backup, lease, schedule
@@ -168,6 +168,7 @@ def confirm_existing_backup_suffices(
     identity = node.identity
     local_position = identity.generation, max(start.epoch, epoch_of(file_set.last_zxid)), file_set.last_zxid
     author = node.me.instance_id
+    missed_zxid = upload_progress.read_gap_zxid(settings.node.run_dir)
 
     def log_damage(entry: BackupEntry, damage: DamagedData) -> None:
         log(f"backup {entry.name} is damaged and is ignored: {damage}")
@@ -181,7 +182,11 @@ def confirm_existing_backup_suffices(
     )
     for entry, manifest in earlier:
         has_same_data = manifest.generation == identity.generation and file_set.verifier.is_unchanged_since(manifest.last)
-        if has_same_data and file_set.last_zxid > manifest.last and stream_continuity.has_gap_after(repository, manifest):
+        if (
+            has_same_data
+            and file_set.last_zxid > manifest.last
+            and stream_continuity.has_gap_after(repository, manifest, missed_zxid)
+        ):
             log(f"nothing was written since backup {entry.name}, but a new backup is made: the stream after it has a gap")
             return False
         if (

@@ -47,6 +47,15 @@ def is_backup_of_older_generation(repository: BackupRepository, settings: Settin
     return manifest.cluster_id == identity.cluster_id and manifest.generation < identity.generation
 
 
+def is_due_after_gap(repository: BackupRepository, settings: Settings, backups: Catalogue, missed_zxid: int = 0) -> bool:
+    """Whether the stream of this node's generation has a gap after the newest backup. `has_gap_after` explains `missed_zxid`."""
+    if backups.newest_undamaged is None:
+        return False
+    manifest = repository.read_manifest_or_mark_damaged(backups.newest_undamaged.name, os.uname().nodename)
+    is_of_this_generation = read_disk_identity(settings) == (manifest.cluster_id, manifest.generation)
+    return is_of_this_generation and stream_continuity.has_gap_after(repository, manifest, missed_zxid)
+
+
 def seconds_overdue_by_stream_size(repository: BackupRepository, settings: Settings, backups: Catalogue) -> float | None:
     """Return for how many seconds a backup has been due because a restore would replay too much, or None if it is not due."""
     newest = backups.newest_verified
@@ -71,13 +80,13 @@ def seconds_overdue_by_stream_size(repository: BackupRepository, settings: Setti
     return overdue if overdue >= 0 else None
 
 
-def reason_to_defer_backup(node: NodeFacts, backups: Catalogue, overdue: float, is_seeds_turn: bool = False) -> str:
+def reason_to_defer_backup(node: NodeFacts, backups: Catalogue, overdue: float, is_out_of_turn: bool = False) -> str:
     """Return why this node leaves the backup to another node, or "". Raises UnknownFact without a quorum."""
     if node.quorum is None:
         raise UnknownFact(
             "this node makes no backup: no quorum was found", "to back up this node's data anyway, run zkboot backup"
         )
-    if is_seeds_turn or (backups.newest_undamaged is None and is_lowest_id_follower(node)):
+    if is_out_of_turn or (backups.newest_undamaged is None and is_lowest_id_follower(node)):
         return ""
     return schedule.reason_to_wait_for_other_members(node.quorum, node.server_id, max(overdue, 0.0))
 

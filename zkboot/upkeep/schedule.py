@@ -7,7 +7,7 @@ from zkboot.text import format_duration
 # The longest time between two runs of the backup timer, with its random delay (zkboot-backup.timer).
 TIMER_PERIOD_SECONDS = 1200.0
 
-# The time between two backups when only they hold the newest data: the stream has a gap, or AWS will terminate the last instance.
+# The time between two backups when only they hold the newest data: a stream is interrupted, or AWS will end the last instance.
 URGENT_BACKUP_INTERVAL_SECONDS = 3600.0
 
 # The time between two checks whether a backup is due, while a slow copy bucket keeps the timer's run busy.
@@ -48,7 +48,7 @@ def seconds_backup_overdue(catalogue: Catalogue, interval: float) -> float:
 
 
 def seconds_overdue_after_stream_gap(catalogue: Catalogue) -> float:
-    """Return for how many seconds a backup has been due if the stream has a gap: then a new backup is made each hour."""
+    """Return for how many seconds a backup has been due if a stream is interrupted: then a backup is made each hour."""
     return (
         catalogue.listed_at - catalogue.newest_undamaged.complete_as_of - URGENT_BACKUP_INTERVAL_SECONDS
         if catalogue.newest_undamaged

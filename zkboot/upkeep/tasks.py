@@ -14,6 +14,7 @@ from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.restore import drill, scratch_server
 from zkboot.settings import sizing
 from zkboot.settings.loading import Settings
+from zkboot.stream import upload_progress
 from zkboot.stream.buckets import BackupBuckets
 from zkboot.text import format_duration
 from zkboot.upkeep import backup_copies, copy_ahead, due_checks, first_backup_request, lease, prune, quarantine_cleanup, schedule
@@ -92,7 +93,8 @@ def back_up_and_prune_if_due(
 
     First, quarantined data that is older than a verified backup is deleted. Then, if a backup is due and no other member ranks
     before this node, the node makes the backup, and deletes old backups. If no backup is due, a prune may still be due.
-    For the first backup of its generation, the seed waits for no other member. It usually leads, so that backup is never cold.
+    For the first backup of its generation, the seed waits for no other member. Neither does a member that has found a gap in the
+    stream. Such a member often leads, so these backups are never cold.
     Raises UnknownFact if it is unknown whether this node should do the work, and the errors of `create_and_verify_backup`.
     """
     backups = list_own_backups(primary, settings)
@@ -103,9 +105,14 @@ def back_up_and_prune_if_due(
     try_or_log("quarantined data is not deleted", clean_quarantine, log)
     terminating = world.metadata.is_terminating()
     termination_stalled = terminating and due_checks.is_termination_stalled(world, settings, backups.listed_at)
+    missed_zxid = upload_progress.read_gap_zxid(settings.node.run_dir)
+    has_gap = bool(gap or missed_zxid) and due_checks.is_due_after_gap(primary, settings, backups, missed_zxid)
     overdue, by_volume = compute_overdue_and_cause(primary, settings, backups, gap, termination_stalled, log)
-    is_seeds_turn = first_backup_request.take(settings.node.state_dir)
-    if is_seeds_turn:
+    if has_gap and overdue < 0:
+        log(f"{gap or f'the stream lacks the transaction {missed_zxid:#x}'}: a new backup goes on from there")
+        overdue = 0.0
+    is_out_of_turn = first_backup_request.take(settings.node.state_dir) or (has_gap and missed_zxid > 0)
+    if is_out_of_turn:
         settings = with_hot_backups(settings)
     if overdue < 0 and not schedule.is_verification_overdue(backups):
         log(f"no backup is due: the next one in {format_duration(-overdue)}")
@@ -114,7 +121,7 @@ def back_up_and_prune_if_due(
         log("this node makes no backup: Auto Scaling is terminating this instance")
         return BackupOutcome(gap)
     node = read_node_facts(world, settings)
-    refusal = "" if termination_stalled else due_checks.reason_to_defer_backup(node, backups, overdue, is_seeds_turn)
+    refusal = "" if termination_stalled else due_checks.reason_to_defer_backup(node, backups, overdue, is_out_of_turn)
     if refusal:
         log(f"this node makes no backup now: {refusal}")
         return BackupOutcome(gap)

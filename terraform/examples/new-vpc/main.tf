@@ -139,7 +139,7 @@ module "zookeeper" {
   cluster          = var.cluster
   ami              = { id = var.image_id }
   dns              = { name = "zk.${var.cluster}.internal", create_zone = true }
-  subnet_ids       = aws_subnet.this[*].id
+  subnet_ids       = aws_route_table_association.this[*].subnet_id # so a destroy keeps the route to S3 until the members have ended
   instance_type    = var.instance_type
   vpc_endpoints    = { route_table_ids = [aws_route_table.this.id] }
   clients          = { cidrs = [var.cidr] }

@@ -19,7 +19,7 @@ from zkboot.backup.manifest import DAMAGED_SUFFIX, MANIFEST_SUFFIX, TARBALL_SUFF
 from zkboot.backup.restore_source import parse_restore_source
 from zkboot.backup.store import ObjectListing, Upload
 from zkboot.errors import DamagedData, UnknownFact
-from zkboot.model import BackupSummary, ClusterIdentity, GenerationOrigin, QuarantineEntry
+from zkboot.model import BackupSummary, ClusterIdentity, GenerationOrigin, QuarantineEntry, StreamEnds
 from zkboot.restore import node_backups, seed_files
 from zkboot.stream.buckets import BackupBuckets
 
@@ -231,6 +231,14 @@ class NodeBackups(node_backups.NodeBackups):
     def find_restorable_ending_at(self, cluster_id: str, zxid: int) -> BackupSummary | None:
         self._asked("list backups")
         return super().find_restorable_ending_at(cluster_id, zxid)
+
+    def list_stream_ends(self, identity: ClusterIdentity, after_zxid: int) -> StreamEnds:
+        self._asked("list backups")
+        return super().list_stream_ends(identity, after_zxid)
+
+    def has_stream(self, identity: ClusterIdentity, near_zxid: int) -> bool:
+        self._asked("list backups")
+        return super().has_stream(identity, near_zxid)
 
     def write_lineage(self, identity: ClusterIdentity, origin: GenerationOrigin, source: str) -> None:
         self._asked("name history")

@@ -265,6 +265,8 @@ class NodeLink:
         self.node.point("taken")
         return self.node.machine.lifecycle.startswith("Terminating")
 
+    is_target_state_terminated = is_terminating
+
     # --- ServerApi
 
     def inspect_process(self, wait_longer: bool = False) -> model.ServerProcess:

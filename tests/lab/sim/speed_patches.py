@@ -132,6 +132,7 @@ CACHED_VIEW, CACHED_ETAGS = LastCallCache(ClusterView), LastCallCache(etags_by_i
 PATCHES: tuple[tuple[object, str, Any], ...] = (
     (cycle, "observe_and_decide", plan_check.observe_and_record_plan),
     (parallel, "map_in_threads", read_sequentially),
+    (parallel, "call_with_timeout", lambda task, seconds, description: task()),
     (records, "_parse_stored_report", stored_report),
     (records, "list_report_etags", report_etags),
     (Settings, "build_policy_limits", LastCallCache(Settings.build_policy_limits)),

@@ -178,7 +178,9 @@ def _restore_automatically(life: Life, cluster: Cluster, reports: list[Report], 
     question = judge.ask_for_latest(cluster, cluster.primary)
     for _ in range(RESTORE_ATTEMPTS):
         with life.running_zkboot(cluster, "zkboot recover") as answer:
-            ends = (backups.find_restorable_ending_at(cluster.id, end) for end in lossless_zxids_from_shutdown_reports(reports))
+            ends = (
+                backups.find_restorable_ending_at(cluster.id, end) for end in lossless_zxids_from_shutdown_reports(reports, 0)
+            )
             lossless = next(filter(None, ends), None)
             chosen = lossless or backups.find_newest_restorable(cluster.id)
             if chosen is None:

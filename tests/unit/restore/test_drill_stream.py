@@ -68,7 +68,7 @@ def test_a_damaged_segment_fails_each_drill_and_makes_a_backup_due(bucket: Drill
     for _ in range(2):
         with pytest.raises(ZkbootError, match=f"is good, but the stream after it is not: .* after {SEGMENTS[name][0]:#x}"):
             bucket.drill()
-        assert stream_continuity.has_gap_after(bucket.repository, bucket.manifest)
+        assert stream_continuity.has_gap_after(bucket.repository, bucket.manifest, 0)
     (entry,) = bucket.repository.list_backups().entries
     assert entry.is_restorable and drill.read_last_failure(bucket.settings, entry.drill_passed_at or 0)
 
@@ -79,7 +79,7 @@ def test_a_damaged_segment_with_an_intact_copy_is_only_a_warning(bucket: Drilled
     bucket.put_segment(name, server_id=2)
     output = bucket.drill()
     assert f"{bucket.keys[name]} is damaged" in output and "from 8 transactions" in output
-    assert not stream_continuity.has_gap_after(bucket.repository, bucket.manifest)
+    assert not stream_continuity.has_gap_after(bucket.repository, bucket.manifest, 0)
 
 
 def test_a_missing_segment_fails_the_drill_once_no_member_can_be_uploading_it(bucket: DrilledBucket) -> None:

@@ -13,7 +13,7 @@ from tests.lab.zk_data import LOG_HEADER, write_snapshot
 from tests.unit.streams import SETTINGS, TimedTransaction, cluster_with_two_backups, pack_transaction
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.loop import backup_lookup
-from zkboot.model import ClusterIdentity
+from zkboot.model import ClusterIdentity, StreamEnds
 from zkboot.monitoring.notices import DEGRADING_NOTICES, read_notices
 from zkboot.policy import data_loss
 from zkboot.settings.keys import Node
@@ -190,7 +190,8 @@ def test_the_shutdown_reports_of_a_forked_generation_prove_no_planned_move() -> 
 def test_shutdown_reports_of_older_disks_do_not_cut_the_stream_short(monkeypatch: pytest.MonkeyPatch) -> None:
     """The members came back from snapshots, and were terminated before they served. So there is only one past."""
     monkeypatch.setattr(data_loss, "lossless_log_ends_to_search", lambda view: [(1, E1 + 12)])
-    monkeypatch.setattr(data_loss, "reported_log_ends_after", lambda view, zxid: [])
+    monkeypatch.setattr(data_loss, "known_log_ends_after", lambda view, zxid, tail_zxids: [])
+    monkeypatch.setattr(backup_lookup, "list_stream_ends", lambda world, view, zxid: StreamEnds())
     facts: Any = SimpleNamespace(backups=make_node_backups(cluster_with_two_backups()[0].bucket, SETTINGS), cluster_id="c")
     best = backup_lookup.find_best_backup(facts, facts, facts)
     assert best is not None and best.zxid == E1 + 15

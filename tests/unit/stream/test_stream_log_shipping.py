@@ -37,7 +37,9 @@ def test_after_a_long_turn_the_next_one_is_not_later(tmp_path: Path, monkeypatch
     monkeypatch.setattr(
         log_shipping, "query_voter_status", lambda settings: log_shipping.VoterStatus(ClusterIdentity("c", 1), 1, 1, 0, 3)
     )
-    monkeypatch.setattr(log_shipping, "LogShipper", lambda *_: SimpleNamespace(ship_committed=send, is_forked=False))
+    monkeypatch.setattr(
+        log_shipping, "LogShipper", lambda *_: SimpleNamespace(ship_committed=send, is_forked=False, find_gap_zxid=int)
+    )
     stop: Any = SimpleNamespace(wait=wait)
     bucket: Any = None
     log_shipping.ship_until_stopped(
@@ -62,7 +64,9 @@ def test_a_second_bucket_that_hangs_does_not_delay_the_first(tmp_path: Path, mon
     monkeypatch.setattr(
         log_shipping, "query_voter_status", lambda settings: log_shipping.VoterStatus(ClusterIdentity("c", 1), 1, 7, 0, 3)
     )
-    monkeypatch.setattr(log_shipping, "LogShipper", lambda bucket, *_: SimpleNamespace(ship_committed=bucket, is_forked=False))
+    monkeypatch.setattr(
+        log_shipping, "LogShipper", lambda bucket, *_: SimpleNamespace(ship_committed=bucket, is_forked=False, find_gap_zxid=int)
+    )
     buckets: Any = [to_first, lambda served: answers.wait()]
     run_dir = f"{tmp_path}/run"
     with ThreadPoolExecutor() as threads:
