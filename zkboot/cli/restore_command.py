@@ -95,6 +95,11 @@ def _refuse_empty_variables(options: Namespace) -> None:
         "with --path: do not advance the sequence counters of parent znodes; this is faster, but sequence numbers are given "
         "out again",
     ),
+    option(
+        "--all-versions",
+        "with --path: give each znode that is created again its former version, also beyond the budget; this takes a write for"
+        " each version, which can stall or crash an application that has a recursive watch there",
+    ),
     option("--dry-run", "show what the restore would do; change nothing"),
     option(
         "--to FOLDER",
@@ -104,7 +109,7 @@ def _refuse_empty_variables(options: Namespace) -> None:
     on_member=MemberExecution(
         SsmDocument.RESCUE,
         "--latest --before --adopt-cluster-id --from --as-of --of --path --delete-newer --reuse-numbers --dry-run --confirm"
-        " --rehearsal --planned-move --clients-stay-here --replace-live --abort --session --until --only",
+        " --rehearsal --planned-move --clients-stay-here --replace-live --abort --session --until --only --all-versions",
         applies_to=lambda options: options.to is None,
         check_options=_refuse_empty_variables,
     ),
@@ -159,8 +164,8 @@ def restore(options: Namespace) -> int:
     enable_progress_bar(options)
     if options.path is not None:
         return restore_subtree(options, settings)
-    if options.delete_newer or options.reuse_numbers:
-        raise UsageError("--reuse-numbers and --delete-newer work only with --path")
+    if options.delete_newer or options.reuse_numbers or options.all_versions:
+        raise UsageError("--all-versions, --reuse-numbers and --delete-newer work only with --path")
     if options.abort and options.dry_run:
         raise UsageError("--abort has no dry run", "`zkboot status` shows the command that is in progress")
     if options.abort:
@@ -222,6 +227,7 @@ def _export_to_folder(options: Namespace) -> int:
         "path",
         "delete_newer",
         "reuse_numbers",
+        "all_versions",
         "dry_run",
         "abort",
         "replace_live",

@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from zkboot.history.session_selection import SessionSelection
     from zkboot.subtree.live_ensemble import LiveEnsemble
     from zkboot.subtree.planner import SubtreeComparison
+    from zkboot.world import World
 
 
 def parse_selection_options(options: Namespace) -> "SessionSelection | None":
@@ -86,11 +87,11 @@ def restore_subtree(options: Namespace, settings: Settings) -> int:
 
 def _move_back_in_time(options: Namespace, settings: Settings, path: str) -> int:
     from zkboot.cli import subtree_output
-    from zkboot.subtree import live_ensemble, planner, reversal, writer
+    from zkboot.subtree import planner, reversal, writer
 
     with report_nothing_done_on_signal():
         world, repository = build_world(settings), open_backup_buckets(settings).primary
-        ensemble = live_ensemble.LiveEnsemble.from_settings(world, settings)
+        ensemble = _open_ensemble(options, world, settings)
         read_past = planner.make_past_subtree_reader(world, repository, settings, options.before, path)
         comparison = planner.compare_with_past(ensemble, read_past, path, options.delete_newer, options.reuse_numbers)
     _print_plan(options, comparison)
@@ -111,13 +112,13 @@ def _move_back_in_time(options: Namespace, settings: Settings, path: str) -> int
 
 def _undo(options: Namespace, settings: Settings, path: str, selection: "SessionSelection") -> int:
     from zkboot.cli import undo_output
-    from zkboot.subtree import live_ensemble, planner, reversal, undo
+    from zkboot.subtree import planner, reversal, undo
 
     before = restore_point_parser.parse_restore_point(options.before)
     request = undo.UndoRequest(path, before, selection, options.delete_newer, options.reuse_numbers)
     with report_nothing_done_on_signal():
         world, repository = build_world(settings), open_backup_buckets(settings).primary
-        ensemble = live_ensemble.LiveEnsemble.from_settings(world, settings)
+        ensemble = _open_ensemble(options, world, settings)
         run = undo.Undo(ensemble, repository, planner.read_cluster_id(world, settings), request)
     _print_plan(options, run.comparison)
     if options.dry_run:
@@ -140,6 +141,12 @@ def _undo(options: Namespace, settings: Settings, path: str, selection: "Session
         log(sentence)
     planner.require_lasting(run.comparison)
     return EXIT_DONE
+
+
+def _open_ensemble(options: Namespace, world: "World", settings: Settings) -> "LiveEnsemble":
+    from zkboot.subtree import live_ensemble
+
+    return live_ensemble.LiveEnsemble.from_settings(world, settings)._replace(accepts_all_versions=options.all_versions)
 
 
 def _print_plan(options: Namespace, comparison: "SubtreeComparison") -> None:

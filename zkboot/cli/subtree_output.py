@@ -7,12 +7,17 @@ from zkboot.subtree import server_load
 from zkboot.subtree.conflicts import describe_later_writers, format_wider_undo
 from zkboot.subtree.diff import SubtreePlan
 from zkboot.subtree.planner import SubtreeComparison, advise_on_kind, describe_restore_point
+from zkboot.subtree.versions import VERSION_WRITE_BUDGET
 from zkboot.text import escape_unprintable, format_time
 from zkboot.zookeeper.file_formats.znode_tree import Znode
 
 MAX_LINES_PER_LIST = 20  # --json prints all lines
 EPHEMERALS_WARNING = (
     "Ephemeral znodes do not come back. Restart their clients, which may still believe that they hold a lock or are registered"
+)
+WATCHERS_WARNING = (
+    "If an application has a recursive watch on these znodes, such as a CuratorCache, those writes can stall or crash it, so stop"
+    " it first"
 )
 
 
@@ -34,9 +39,10 @@ def format_comparison(comparison: SubtreeComparison) -> str:
         "keep": list(plan.kept_paths),
         "do not touch": describe_conflicts(advise_on_conflicts(comparison)),
         "leave alone": [f"{path} ({reason})" for path, reason in comparison.exempt_paths.items()],
-        "cannot restore the version of": [
-            f"{path} ({version:,} then, 0 now)" for path, version in comparison.lost_versions.items()
-        ],
+        "skip the version of": _describe_versions(comparison.skipped_versions),
+        "cannot restore the version of": _describe_versions(
+            {path: version for path, version in comparison.lost_versions.items() if path not in comparison.skipped_versions}
+        ),
         "cannot restore the kind of": [change.describe() for change in comparison.kind_changes],
         "cannot restore the ACLs of": [f"{path} (they are lost or doubtful in the backup)" for path in comparison.kept_acl_paths],
         "leave out": [f"{path} (ephemeral, of session {session})" for path, session in comparison.missing_ephemerals],
@@ -59,9 +65,28 @@ def format_comparison(comparison: SubtreeComparison) -> str:
         lines.append(f"WARNING: The server deletes a container or a znode with a TTL that has no children; {advice}.")
     if comparison.missing_ephemerals:
         lines.append(f"WARNING: {EPHEMERALS_WARNING}.")
+    if warning := _warn_of_versions(comparison):
+        lines.append(f"WARNING: {warning}.")
     if comparison.heap_warning:
         lines.append(comparison.heap_warning)
     return "\n".join([*lines, *describe_side_effects(plan), counts])
+
+
+def _describe_versions(versions: Mapping[str, int]) -> list[str]:
+    return [f"{path} (it had version {version:,}, and gets version 0)" for path, version in versions.items()]
+
+
+def _warn_of_versions(comparison: SubtreeComparison) -> str:
+    if skipped := comparison.skipped_versions:
+        return (
+            f"{'1 znode comes' if len(skipped) == 1 else f'{len(skipped):,} znodes come'} back with version 0 (`skip the version"
+            " of`). That matters only to a client that remembers a znode's version, so restart such clients afterwards. To keep"
+            " the versions, do not confirm, and add --all-versions. No later run can bring them back. The flag adds"
+            f" {sum(skipped.values()):,} writes. {WATCHERS_WARNING}"
+        )
+    if comparison.plan.version_write_count > VERSION_WRITE_BUDGET:
+        return f"The former versions take {comparison.plan.version_write_count:,} writes. {WATCHERS_WARNING}"
+    return ""
 
 
 def format_lists(lists: Mapping[str, Sequence[str]]) -> Iterator[str]:
@@ -132,6 +157,7 @@ def format_comparison_json(comparison: SubtreeComparison) -> str:
             "conflicts": advise_on_conflicts(comparison),
             "leave_alone": dict(comparison.exempt_paths),
             "lost_versions": dict(comparison.lost_versions),
+            "version_warning": _warn_of_versions(comparison) or None,
             "stream_warning": comparison.stream_warning or None,
             "keep_acls": comparison.kept_acl_paths,
             "missing_ephemerals": dict(comparison.missing_ephemerals),

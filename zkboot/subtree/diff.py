@@ -8,7 +8,6 @@ import collections
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import repeat
-from operator import attrgetter
 from typing import NamedTuple
 
 from zkboot.history.znode_paths import list_ancestors
@@ -21,7 +20,6 @@ SEQUENTIAL_SUFFIX_PATTERN = re.compile("[0-9]{10}$")  # the end of the name that
 CREATE_PERMISSION = 4  # the bit in an ACL that allows the creation of children
 THROWAWAY_CHILD = Znode(b"", OPEN_ACL, Stat(0, 0, 0, 0, 0, 0, 0, 0, 0))  # created and deleted to raise its parent's counter
 CHANGE_OVERHEAD_BYTES = 64  # at least what ZooKeeper adds to the path, the data and the ACLs of a change in a transaction
-MAX_VERSION_WRITES = 1_000_000  # of one run, to give the created znodes their former versions
 ACL_OVERHEAD_BYTES = 12  # at least what ZooKeeper adds to the scheme and the id of each ACL
 
 
@@ -143,28 +141,6 @@ def plan_subtree_restore(
         counter_advances=tuple(find_counters_to_advance(durable_past, current)),
         kept_paths=tuple(path for path in newer if path in kept),
     )
-
-
-def limit_versions(plan: SubtreePlan, max_transaction_bytes: int) -> tuple[SubtreePlan, dict[str, int]]:
-    """Return a plan whose versions cost no more than the limits allow, and the former version of each znode that now gets 0.
-
-    No client may see a version in between, so a znode's writes must fit into one transaction. The lowest versions come first.
-    """
-    lost: dict[str, int] = {}
-    write_count = 0
-    for change in sorted((change for change in plan.creations if change.write_count != 1), key=attrgetter("write_count")):
-        version = change.write_count - 1  # negative after an overflow
-        if version < 0 or write_count + version > MAX_VERSION_WRITES or change.max_bytes > max_transaction_bytes:
-            lost[change.path] = version
-        else:
-            write_count += version
-    creations = (
-        change._replace(past=change.past._replace(stat=change.past.stat._replace(version=0)))
-        if change.past and change.path in lost
-        else change
-        for change in plan.creations
-    )
-    return plan._replace(creations=tuple(creations)), dict(sorted(lost.items()))
 
 
 def find_counters_to_advance(past: ZnodesByPath, current: ZnodesByPath) -> Iterator[CounterAdvance]:

@@ -23,6 +23,7 @@ class LiveEnsemble(NamedTuple):
     max_transaction_bytes: int
     max_request_bytes: int = MAX_TRANSACTION_BYTES  # the servers' jute.maxbuffer
     capacity: ServerCapacity = ServerCapacity()
+    accepts_all_versions: bool = False  # the operator's word that no client minds the writes for any number of versions
 
     @classmethod
     def from_settings(cls, world: World, settings: Settings) -> "LiveEnsemble":

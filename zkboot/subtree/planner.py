@@ -21,7 +21,7 @@ from zkboot.record import store as records
 from zkboot.settings.loading import Settings
 from zkboot.stream import search
 from zkboot.stream.point_in_time import RestoreChain
-from zkboot.subtree import caveats, counters, diff, live_znodes, server_load
+from zkboot.subtree import caveats, counters, diff, live_znodes, server_load, versions
 from zkboot.subtree.caveats import KindChange, MissingEphemeral, NewestSubtreeReader
 from zkboot.subtree.conflicts import Conflict
 from zkboot.subtree.diff import SubtreePlan, ZnodesByPath
@@ -111,6 +111,7 @@ class SubtreeComparison(NamedTuple):
     conflicts: tuple[Conflict, ...] = ()
     stream_warning: str = ""  # what the stream's later writes mean for this plan
     lost_versions: Mapping[str, int] = MappingProxyType({})  # the former version of each znode that is created with version 0
+    skipped_versions: Mapping[str, int] = MappingProxyType({})  # those of `lost_versions` that --all-versions would keep
     exempt_paths: Mapping[str, str] = MappingProxyType({})  # the znodes whose selected changes must stay, each with the reason
     skipped_paths: tuple[str, ...] = ()  # the znodes that the undo has left unwritten, because clients wrote meanwhile
     blocked_paths: tuple[str, ...] = ()  # the znodes of a selected restore that stay, and admit no new children
@@ -182,9 +183,8 @@ def compare_znodes(
     kept_acl_paths = caveats.find_untrusted_acls(past.tree, current)
     wanted = {**past.tree, **{name: past.tree[name]._replace(acl=current[name].acl) for name in kept_acl_paths}}
     plan = diff.plan_subtree_restore(wanted, current, delete_newer, with_ephemerals=selection is not None)
-    plan, lost_versions = diff.limit_versions(
-        plan, min(ensemble.max_request_bytes, MAX_TRANSACTION_BYTES) - REQUEST_OVERHEAD_BYTES
-    )
+    max_transaction_bytes = min(ensemble.max_request_bytes, MAX_TRANSACTION_BYTES) - REQUEST_OVERHEAD_BYTES
+    plan, lost = versions.limit_versions(plan, max_transaction_bytes, ensemble.accepts_all_versions)
     require_restorable(wanted, current, plan, ensemble.max_request_bytes)
     if reuse_numbers:
         plan = plan._replace(counter_advances=())
@@ -194,7 +194,7 @@ def compare_znodes(
     heap_warning = server_load.describe_need_for_raised_heap(plan, ensemble.capacity)
     return SubtreeComparison(
         path, past, plan, kind_changes, kept_acl_paths, missing_ephemerals, heap_warning, delete_newer, selection
-    )._replace(lost_versions=lost_versions)
+    )._replace(lost_versions={**lost.impossible, **lost.over_budget}, skipped_versions=lost.over_budget)
 
 
 def require_restorable(past: ZnodesByPath, current: ZnodesByPath, plan: SubtreePlan, max_request_bytes: int) -> None:

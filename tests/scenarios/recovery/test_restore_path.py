@@ -14,6 +14,7 @@ from tests.lab.group import Group
 from tests.lab.restores import CONFIRM, ensure_current_backup
 from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, assert_no_write_lost
 from tests.lab.settings import SMALL_JVM_FLAGS, zookeeper_home
+from zkboot.subtree.versions import VERSION_WRITE_BUDGET
 from zkboot.zookeeper.file_formats.transactions import CREATE_CONTAINER
 
 
@@ -68,6 +69,28 @@ def test_a_row_of_history_undoes_a_shell_loop_of_zookeepers_own_client(zk: Group
         assert "/topics is back" in typing.zkboot(*shlex.split(command), *CONFIRM).stdout
         restored = {name: application.get(f"/topics/{name}/partition")[0] for name in application.get_children("/topics")}
     assert restored == {"a": b"good work", "b": b"b", "c": b"c", "new": b"good work"}
+
+
+@pytest.mark.slow
+def test_a_high_version_comes_back_only_for_kafka_or_with_the_flag_that_the_list_names(zk: Group) -> None:
+    typing, high = zk.followers()[0], VERSION_WRITE_BUDGET + 1
+    versions = {"/versions/metadata": 3, "/versions/controller_epoch": high, "/versions/offset": high}
+    with ensemble.client(zk.leader().address, LONG_TIMEOUT_SECONDS) as client:
+        for path, version in versions.items():
+            client.create(path, makepath=True)
+            with client.transaction() as writes:
+                for _ in range(version):
+                    writes.set_data(path, b"good")
+        ensure_current_backup(zk, typing)
+        client.sync("/")
+        plain = ["restore", "--path", "/versions", "--before", hex(client.last_zxid + 1), *CONFIRM]
+        undo = [*plain, "--session", hex(client.client_id[0])]
+        for command, offset_version in ([*undo, "--all-versions"], high), (plain, 0), ([*plain, "--all-versions"], high):
+            client.delete("/versions", recursive=True)
+            done = typing.zkboot(*command)
+            assert done.returncode == 0 and ("add --all-versions" in done.stdout) == (not offset_version), done.stdout
+            client.sync("/")
+            assert {path: client.exists(path).version for path in versions} == versions | {"/versions/offset": offset_version}
 
 
 def test_a_parent_that_is_a_container_now_is_not_called_back(zk: Group) -> None:

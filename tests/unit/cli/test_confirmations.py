@@ -1,5 +1,6 @@
 """A command that changes the cluster reaches its effect only with the cluster's name, and only if its last checks pass."""
 
+from contextlib import nullcontext
 from pathlib import Path
 from pkgutil import resolve_name
 from types import SimpleNamespace
@@ -13,6 +14,7 @@ from zkboot.errors import EXIT_DONE, EXIT_FAILED
 from zkboot.remote import run_command
 from zkboot.remote.request import QUESTION_PREFIX, CommandResult, Request
 from zkboot.settings.keys import Aws, Node, Settings
+from zkboot.subtree.live_ensemble import LiveEnsemble
 from zkboot.subtree.reversal import open_reversible_session
 
 # Each command line with the function that makes its first change.
@@ -50,8 +52,8 @@ READINGS = {
     "remote.cluster_health.list_unmet_wait_conditions": [],
     "remote.discovery.build_aws_settings": Aws("b"),
     "remote.leftovers.find_leftovers": LEFTOVERS,
-    "subtree.live_ensemble.LiveEnsemble.from_settings": MagicMock(
-        **{"open_session.return_value.__enter__.return_value.client": MagicMock(last_zxid=5, client_id=(7, b""))}
+    "subtree.live_ensemble.LiveEnsemble.from_settings": LiveEnsemble(
+        lambda: nullcontext(MagicMock(client=MagicMock(last_zxid=5, client_id=(7, b"")))), 1 << 20
     ),
     "subtree.planner.make_past_subtree_reader": None,
     "subtree.planner.compare_with_past": MagicMock(**{"plan.is_empty": False, "past.last_zxid": 4}, path="/a", selection=None),

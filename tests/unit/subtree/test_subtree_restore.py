@@ -16,7 +16,7 @@ from zkboot.cli import subtree_output
 from zkboot.errors import StaleState, ZkbootError
 from zkboot.operator.preconditions import CommandRefused
 from zkboot.settings.keys import Aws, Node, Settings, Zookeeper
-from zkboot.subtree import diff, live_znodes, planner
+from zkboot.subtree import diff, live_znodes, planner, versions
 from zkboot.subtree.diff import THROWAWAY_CHILD, CounterIncrement, PlannedChange
 from zkboot.subtree.live_ensemble import LiveEnsemble
 from zkboot.subtree.planner import PastSubtree, SubtreeComparison
@@ -143,9 +143,12 @@ def with_stat(**fields: int) -> Znode:
     return EMPTY._replace(stat=EMPTY.stat._replace(**fields))
 
 
-def compare(client: Client, then: dict[str, Znode], newest: Znode | None = None, **capacity: Any) -> SubtreeComparison:
+def compare(
+    client: Client, then: dict[str, Znode], newest: Znode | None = None, all_versions: bool = False, **capacity: Any
+) -> SubtreeComparison:
     """Compare `/a` with its past. `newest` is that znode at the end of the bucket."""
     living = LiveEnsemble(lambda: nullcontext(session_of(client, float("inf"))), 1 << 20, capacity=ServerCapacity(**capacity))
+    living = living._replace(accepts_all_versions=all_versions)
     past = PastSubtree(then, 7, 0.0, "", "", lambda top, zxid: {top: newest} if newest else {})
     return planner.compare_with_past(living, lambda top: past, "/a", delete_newer=False)
 
@@ -275,13 +278,36 @@ def test_a_restore_without_sessions_warns_of_lost_writes() -> None:
     assert "WARNING: This takes back the writes of all clients" in listed and "docs/after-lost-writes.md" in listed
 
 
-def test_the_lowest_versions_come_back_within_the_limits_and_the_others_are_named(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(diff, "MAX_VERSION_WRITES", 60_000)
-    lost = {"/a/large": 20_000, "/a/overflow": -5, "/a/z": 12_001}
-    versions = {"/a": 3, **{f"/a/{number}": 11_000 for number in range(5)}, **lost}
-    comparison = compare(Client(), {path: with_stat(version=version) for path, version in versions.items()})
+def with_versions(version_by_path: dict[str, int]) -> dict[str, Znode]:
+    return {path: with_stat(version=version) for path, version in version_by_path.items()}
+
+
+def test_kafka_and_solr_keep_their_versions_and_the_others_share_a_budget_from_the_lowest_on() -> None:
+    budget = versions.VERSION_WRITE_BUDGET
+    known = dict.fromkeys(["/a/brokers/topics/t/partitions/12/state", "/a/collections/c/state.json"], budget + 1)
+    kept = {"/a": 0, "/a/table/metadata": 7, "/a/z": budget - 7, **known}
+    skipped = {"/a/offset": budget - 6, "/a/heartbeat": budget + 1}
+    then = with_versions(kept | skipped | {"/a/large": 20_000})
+    comparison = compare(Client(), then)
+    planned = {change.path: change.past.stat.version for change in comparison.plan.creations}
+    assert planned == kept | dict.fromkeys([*skipped, "/a/large"], 0)
+    listed, fields = subtree_output.format_comparison(comparison), json.loads(subtree_output.format_comparison_json(comparison))
+    assert all(f"skip the version of {path} (it had version {version:,}," in listed for path, version in skipped.items())
+    assert listed.count("cannot restore the version of") == 1 and fields["lost_versions"] == skipped | {"/a/large": 20_000}
+    assert "--all-versions" in fields["version_warning"] and fields["version_warning"] in listed
+    more_writes = compare(Client(), then, all_versions=True).plan.write_count - comparison.plan.write_count
+    assert f"The flag adds {more_writes:,} writes" in listed and more_writes == sum(skipped.values())
+    assert "is back" not in subtree_output.describe_result(comparison)
+
+
+def test_even_all_versions_have_limits_in_which_kafka_comes_first(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(versions, "MAX_VERSION_WRITES", 60_000)
+    lost = {"/a/large": 20_000, "/a/overflow": -5, "/a/z": 11_001}
+    then = with_versions({"/a": 3, **{f"/a/{number}": 11_000 for number in range(4)}, "/a/controller_epoch": 11_002, **lost})
+    comparison = compare(Client(), then, all_versions=True)
     assert json.loads(subtree_output.format_comparison_json(comparison))["lost_versions"] == lost
-    assert comparison.plan.write_count == len(versions) + 55_003
+    assert comparison.plan.write_count == len(then) + 55_005
     listed = subtree_output.format_comparison(comparison)
-    assert "cannot restore the version of /a/large (20,000 then" in listed and "55,003 of these writes" in listed
+    assert "cannot restore the version of /a/large (it had version 20,000" in listed and "55,005 of these writes" in listed
+    assert "CuratorCache" in listed and "--all-versions" not in listed
     assert "is back" not in subtree_output.describe_result(comparison)
