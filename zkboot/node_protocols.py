@@ -129,6 +129,9 @@ class DiskApi(Protocol):
         From now on, the disk counts as damaged as long as its snapshots and logs end before `served_zxid`.
         """
 
+    def note_served_zxid(self, identity: ClusterIdentity, zxid: int) -> None:
+        """Note that the server has served this transaction, so that logs which skip it count as damaged. Never fails."""
+
     def quarantine_data(self) -> QuarantineEntry | None:
         """Move the data, the generation file and the configuration into the quarantine.
 

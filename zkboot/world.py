@@ -8,7 +8,17 @@ from collections.abc import Callable, Mapping
 from typing import NamedTuple, Protocol
 
 from zkboot.errors import UnknownFact
-from zkboot.model import BackupSummary, ClusterIdentity, GenerationOrigin, Group, HeapComparison, LocalNode, Report, StreamEnds
+from zkboot.model import (
+    BackupSummary,
+    ClusterIdentity,
+    GenerationOrigin,
+    Group,
+    HeapComparison,
+    KeptTransaction,
+    LocalNode,
+    Report,
+    StreamEnds,
+)
 from zkboot.node_protocols import (
     NO_ACL_SEARCH,
     NO_DIAGNOSTICS,
@@ -141,6 +151,12 @@ class BackupsApi(Protocol):
 
     def find_forked_generations(self, cluster_id: str) -> frozenset[int]:
         """Return the generations whose members have served other transactions than the stream has. Raises UnknownFact."""
+
+    def read_fork_point(self, identity: ClusterIdentity) -> KeptTransaction:
+        """Return the last transaction that both pasts of a forked generation have. Raises UnknownFact."""
+
+    def read_logged_time(self, zxid: int) -> float | None:
+        """Return when a transaction of this node's logs was made, in seconds since 1970; None if the logs do not tell."""
 
     def find_highest_generation_and_epoch(self, cluster_id: str) -> tuple[int, int]:
         """Return the highest generation and the highest epoch that the cluster may have used, by both buckets (0 for none)."""

@@ -4,6 +4,7 @@ import re
 import shutil
 import subprocess
 from collections import Counter
+from collections.abc import Callable
 
 from tests.lab import ensemble
 from tests.lab.group import Group
@@ -36,7 +37,7 @@ def list_uploads(zk: Group) -> set[str]:
     return {key for key in listed if ".gz" in key and not re.search(r"/(\w{16})-\1-", key)}
 
 
-def fork(zk: Group, with_election: bool) -> set[str]:
+def fork(zk: Group, elections: int, while_off: Callable[[], None] = lambda: None) -> set[str]:
     """Write 20 znodes that only the stream keeps, and 60 that only the members have. Return the uploads of the first past."""
     machines = zk.living
     for machine in machines:
@@ -46,13 +47,15 @@ def fork(zk: Group, with_election: bool) -> set[str]:
             subprocess.run(["cp", "-a", "--sparse=always", folder, f"{folder}.snapshot"], check=True)
         machine.thaw_server()
         machine.thaw_zkboot()
-    if with_election:
+    for _ in range(elections):
         zk.leader().reboot()
         zk.wait_serving(len(machines), LONG_TIMEOUT_SECONDS)
+        wait_until_streamed(zk)
     _write(zk, "bucket", 20)
     wait_until_streamed(zk)
     for machine in machines:
         machine.power_cut()
+    while_off()
     uploads = list_uploads(zk)
     for machine in machines:
         for folder in (machine.root / name for name in ROOT_VOLUME):

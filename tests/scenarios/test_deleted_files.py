@@ -23,6 +23,10 @@ from tests.lab.scenario_helpers import (
     without_health_probes,
 )
 from tests.lab.stream_checks import list_stored_segments
+from zkboot.zookeeper.data.folder_contents import DataFolderReader
+from zkboot.zookeeper.data.served_transactions import read_noted_zxids
+from zkboot.zookeeper.file_formats.data_files import find_snapshot_path, list_data_files
+from zkboot.zookeeper.file_formats.tree_summary import summarize_snapshot_and_logs
 
 long = pytest.mark.long
 SMALL_FILES = ("myid", "zkboot.json", "zkboot-load", "version-2/*Epoch")
@@ -143,6 +147,78 @@ def test_the_members_get_their_data_back_one_after_the_other(zk: Group, patterns
         assert_all_goes_on(zk, ledger, generation)
 
 
+def list_logs(machine: Machine) -> list[Path]:
+    return sorted(folder_of(machine).glob(LOGS), key=lambda log: int(log.suffix[1:], 16))
+
+
+def wait_until_each_log_is_noted(zk: Group) -> None:
+    def is_noted(machine: Machine) -> bool:
+        noted = json.loads((folder_of(machine) / "zkboot.json").read_text())["noted_zxids"]
+        return max(noted, default=0) >= int(list_logs(machine)[-1].suffix[1:], 16)
+
+    zk.wait_until(lambda: all(map(is_noted, zk.living)), "each member has checked itself since its newest log began")
+
+
+@pytest.mark.slow
+def test_the_last_log_of_an_earlier_epoch_is_deleted(region: Region) -> None:
+    """The files alone look whole, because the next epoch's first transaction may follow any other."""
+    zk = region.group(size=3, settings={"timing": {"audit_interval": 1}})
+    zk.wait_serving(3)
+    with assert_no_write_lost(zk) as ledger:
+        wait_until_each_log_is_noted(zk)
+        cut_power(zk)
+        ledger.wait_writing()
+        follower = zk.followers()[0]
+        zk.wait_until(lambda: all(len(list_logs(machine)) > 1 for machine in zk.living), "each server has begun a new log")
+        with without_health_probes(*zk.living):
+            delete(log for machine in zk.living for log in list_logs(machine)[:-1])
+            backup = follower.zkboot("backup")
+            assert backup.returncode and "is missing" in backup.stderr, backup
+        wait_for_log_line(follower, "its disk is damaged .* those between are missing", region)
+        wait_until_repaired(zk)
+        assert_all_goes_on(zk, ledger, 1)
+
+
+@long
+def test_the_loss_of_each_file_after_reboots_and_elections(region: Region, tmp_path: Path) -> None:
+    """Each member's folder is copied, and each file is left out in turn. A copy that counts as whole must have each write.
+
+    Without its newest log, a disk is only behind, as after a power cut. The stream then contradicts its report.
+    """
+    zk = region.group(size=3)
+    zk.wait_serving(3)
+    with assert_no_write_lost(zk) as ledger:
+        for rebooted in ("all", "leader", "follower", "all"):
+            ledger.wait_writing()
+            wait_until_each_log_is_noted(zk)
+            if rebooted == "all":
+                cut_power(zk)
+            else:
+                (zk.leader() if rebooted == "leader" else zk.followers()[0]).reboot()
+            zk.wait_serving(3)
+    for machine in zk.living:
+        machine.power_cut()
+        whole = shutil.copytree(folder_of(machine), tmp_path / machine.instance_id)
+        expected = count_loaded_znodes(whole)
+        newest_log = list_logs(machine)[-1].name
+        for file in [path for path in (whole / "version-2").iterdir() if path.name != newest_log]:
+            file.rename(tmp_path / "left-out")
+            assert count_loaded_znodes(whole) in (expected, None), f"{machine} would serve without the writes of {file.name}"
+            (tmp_path / "left-out").rename(file)
+
+
+def count_loaded_znodes(folder: Path) -> int | None:
+    """Return how many znodes a server would load from the folder, or None if zkboot calls the folder damaged."""
+    reader = DataFolderReader(str(folder), str(folder), 1 << 20, read_committed_zxids=lambda: read_noted_zxids(str(folder)))
+    contents = reader.read_contents()
+    if contents.damage or contents.snapshot is None:
+        return None
+    logs = [log.path for log in list_data_files(f"{folder}/version-2", "log")]
+    return summarize_snapshot_and_logs(
+        find_snapshot_path(f"{folder}/version-2", contents.snapshot.zxid), logs, 1 << 20
+    ).znode_count
+
+
 @long
 def test_only_the_open_log_is_deleted(zk: Group) -> None:
     """The older logs are intact, so the files alone do not show the loss."""
@@ -151,7 +227,7 @@ def test_only_the_open_log_is_deleted(zk: Group) -> None:
         cut_power(zk)  # each server begins a new log
         ledger.wait_writing()
         wait_until_reported(zk)
-        delete(max(folder_of(machine).glob(LOGS), key=lambda log: int(log.suffix[1:], 16)) for machine in zk.living)
+        delete(list_logs(machine)[-1] for machine in zk.living)
         assert all(any(folder_of(machine).glob(LOGS)) for machine in zk.living)
         for machine in zk.living:
             wait_for_log_line(machine, "its transaction log was deleted", zk.region)
@@ -217,7 +293,7 @@ def test_an_only_member_serves_from_memory_until_the_group_has_grown(region: Reg
         assert_all_goes_on(zk, ledger, 1)
 
 
-@long
+@pytest.mark.slow
 def test_an_only_member_never_starts_without_the_writes_of_its_deleted_log(region: Region) -> None:
     zk = region.group(size=1)
     zk.wait_serving(1)

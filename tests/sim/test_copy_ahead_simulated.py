@@ -1,5 +1,6 @@
 """A majority is lost, and the copy has more than the first bucket, or may have."""
 
+import re
 from collections.abc import Callable
 
 import pytest
@@ -32,15 +33,18 @@ def lose_members(directed: Director, lost: int) -> None:
     directed.sim.fleet.frozen = False
 
 
+@pytest.mark.parametrize("require_lossless", [False, True])
 @pytest.mark.parametrize("lost", [2, 3])
 def test_a_cluster_halts_if_the_stream_to_the_copy_has_gone_on(
-    directed: Director, monkeypatch: pytest.MonkeyPatch, lost: int
+    directed: Director, monkeypatch: pytest.MonkeyPatch, lost: int, require_lossless: bool
 ) -> None:
+    directed.sim.require_lossless(require_lossless)
     monkeypatch.setattr(NodeBackups, "find_newer_in_copy_bucket", copy_with_more(27), raising=False)
     monkeypatch.setattr(NodeBackups, "suggest_copy_bucket_restore", lambda *_: "the copy has the newest data")
     lose_members(directed, lost)
     living = directed.sim.living
-    directed.wait(lambda: len(living()) == 3 and all("must choose: the copy has" in node.said for node in living()), "all halt")
+    first_choice = re.compile("must choose: (stop the applications [^;]* and then )?the copy has")
+    directed.wait(lambda: len(living()) == 3 and all(first_choice.search(node.said) for node in living()), "all halt")
     assert directed.record().generation == 1
 
 

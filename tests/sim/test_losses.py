@@ -1,5 +1,6 @@
 """Clients are told if history may have gone back. The ledger checks that in every schedule."""
 
+import re
 from functools import partial
 
 import pytest
@@ -9,7 +10,7 @@ from tests.lab.sim.files import REWOUND, NodeDisk
 from tests.lab.sim.node import Node
 from zkboot.loop.cycle import plan_cycle
 from zkboot.model import BackupSummary, Configuration, ReportedState
-from zkboot.policy import data_loss
+from zkboot.policy import data_loss, lost_periods
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.record.store import report_key
 
@@ -37,7 +38,7 @@ def test_a_seed_ends_the_sessions_once_although_its_power_is_cut(directed: Direc
     directed.reach(seed, point)
     directed.sim.power_off(seed)
     directed.assert_recovers()
-    assert rewinds(directed) == 1 and f"writes after transaction {zxid:#x} may be missing" in data_loss.describe_data_losses(
+    assert rewinds(directed) == 1 and f"writes after transaction {zxid:#x} may be missing" in lost_periods.describe_data_losses(
         directed.record()
     )
     assert all("went_back" in node.files.notes for node in directed.sim.living())
@@ -64,7 +65,7 @@ def shut_down(d: Director, *nodes: Node) -> None:
 def ends_whole(d: Director) -> bool:
     """Return whether zkboot says that nothing was lost, after checking that this is true."""
     d.assert_recovers()
-    whole, leader = "nothing was lost" in data_loss.describe_data_losses(d.record()), d.sim.leader()
+    whole, leader = "nothing was lost" in lost_periods.describe_data_losses(d.record()), d.sim.leader()
     assert leader is not None and rewinds(d) == (not whole), "\n".join(d.sim.story[-40:])
     assert not whole or d.sim.ledger.acknowledged.keys() <= leader.files.writes()
     return whole
@@ -246,11 +247,13 @@ def test_a_loss_stays_visible_after_a_generation_that_loses_nothing(directed: Di
     for node in behind(directed)[1:]:
         directed.sim.fleet.terminate(node.machine)
     directed.assert_recovers()
-    lost = data_loss.describe_data_losses(directed.record())
+    lost = lost_periods.describe_data_losses(directed.record())
     directed.back_up()
     shut_down(directed, *directed.sim.living())
     directed.assert_recovers()
     record = directed.record()
     assert record.origin is not None and record.origin.whole and "may be missing" in lost
-    assert lost in data_loss.describe_data_losses(record) and "nothing was lost" not in data_loss.describe_data_losses(record)
+    own_line, earlier_line = lost_periods.describe_data_losses(record).splitlines()
+    assert own_line.endswith("nothing was lost in this recovery") and "missing" not in earlier_line
+    assert re.findall(r"lost period is from \S+Z until \S+Z", earlier_line) == re.findall("lost period is [^;]*", lost)
     assert all("went_back" in node.files.notes for node in directed.sim.living())

@@ -9,7 +9,7 @@ from tests.lab.sim.director import Director
 from tests.lab.sim.node import Node
 from zkboot.loop import shutdown
 from zkboot.model import ClusterIdentity, GenerationOrigin, GenerationState
-from zkboot.policy import data_loss, orderly_end
+from zkboot.policy import data_loss, lost_periods, orderly_end
 from zkboot.policy.cluster_view import ClusterView
 
 
@@ -71,7 +71,7 @@ def test_a_creation_is_repeated_only_if_the_seed_reports_that_its_server_never_r
     if has_initialize:
         directed.sim.fleet.frozen = False
         directed.wait(lambda: directed.record().created == (2,), "the second generation is created")
-        assert not data_loss.list_data_losses(directed.record())
+        assert not lost_periods.list_data_losses(directed.record())
     else:
         wait_for_halt(directed)
 

@@ -42,12 +42,15 @@ from zkboot.model import (
     DiskState,
     GenerationOrigin,
     GenerationState,
+    KeptTransaction,
     Report,
     ReportedState,
 )
+from zkboot.model.cycle import RESCUER_IS_NEEDED
 from zkboot.policy.cluster_creation import build_seed, should_abandon_failing_restore
 from zkboot.policy.cluster_view import ClusterView
-from zkboot.policy.data_loss import losses_for_next_generation, seed_may_lack_writes
+from zkboot.policy.data_loss import list_current_forks, seed_may_lack_writes
+from zkboot.policy.lost_periods import choose_last_kept, losses_for_next_generation
 from zkboot.policy.reports import observation_with_report
 from zkboot.policy.row_helpers import MAY_LOSE_WRITES
 from zkboot.policy.start_configuration import first_configuration_version
@@ -242,7 +245,8 @@ def require_data_as_proved(context: ActionContext, record: ClusterRecord) -> Non
     if seed_may_lack_writes(record, disk.data.zxid):
         raise Halted(
             f"halted: the seed's data ends at {disk.data.zxid:#x} instead of {record.origin.zxid:#x}, and "
-            "ensemble.require_lossless forbids a recovery that may lose writes. An operator must choose: "
+            "ensemble.require_lossless forbids a recovery that may lose writes; "
+            f"{RESCUER_IS_NEEDED}. An operator must choose: "
             f"`zkboot reseed` continues from a member's data, {MAY_LOSE_WRITES}; "
             f"`zkboot restore` continues from the bucket, {MAY_LOSE_WRITES}"
         )
@@ -262,20 +266,32 @@ def write_lineage(context: ActionContext, identity: ClusterIdentity, record: Clu
 def expire_sessions_unless_lossless(context: ActionContext, record: ClusterRecord) -> GenerationOrigin | None:
     """End all sessions and skip sequence numbers in the seed's data, unless the recovery is lossless.
 
-    Then no client trusts what it saw of the lost writes. Return the corrected origin: the disk may hold less data than the proof
-    of a lossless recovery assumed.
+    Then no client trusts what it saw of the lost writes. Return the origin with the beginning of the loss. The disk may also hold
+    less data than the proof of a lossless recovery assumed.
     """
     origin = record.origin
     data = context.world.disk.inspect().data if origin and origin.whole else None
     zxid = data.zxid if data else -1
     if not seed_may_lack_writes(record, zxid):
         return origin
+    if origin is not None:
+        end_zxid = max(zxid, 0) if origin.whole else origin.zxid
+        data_end = KeptTransaction(end_zxid, context.world.backups.read_logged_time(end_zxid))
+        kept_zxid, since = find_last_kept(context.world, record, data_end)
+        origin = origin._replace(whole=False, zxid=end_zxid, kept=kept_zxid, since=since)
     context.keep_alive()
     with step("rewind"):
         message = context.world.disk.expire_sessions_and_skip_sequences(record.zk_epoch)
     if message:
         context.log(message)
-    return origin._replace(whole=False, zxid=max(zxid, 0)) if origin and origin.whole else origin
+    return origin
+
+
+def find_last_kept(world: World, record: ClusterRecord, data_end: KeptTransaction) -> KeptTransaction:
+    """Return where the loss begins if the cluster continues from data with that end. Raises UnknownFact."""
+    forked = list_current_forks(record, world.backups.find_forked_generations(record.cluster_id))
+    fork_point = world.backups.read_fork_point(ClusterIdentity(record.cluster_id, forked[0])) if forked else None
+    return choose_last_kept(data_end, fork_point)
 
 
 def download_backup_to_quarantine(context: ActionContext, identity: ClusterIdentity, server_id: int) -> None:

@@ -23,6 +23,7 @@ from typing import Any, NamedTuple
 
 from zkboot import versioned_json
 from zkboot.errors import DamagedData
+from zkboot.model import ClusterIdentity
 from zkboot.record.json_fields import InvalidField, JsonField
 from zkboot.zookeeper.file_formats import data_files
 
@@ -80,6 +81,10 @@ class Manifest(NamedTuple):
     zookeeper: str  # ZooKeeper's version, "" if it is unknown
     by_volume: bool = False  # the backup was due only because the stream had grown long; such backups are thinned out
     region: str = ""  # the region of the node that made the backup; "" if it is unknown
+
+    @property
+    def identity(self) -> ClusterIdentity:
+        return ClusterIdentity(self.cluster_id, self.generation)
 
     @property
     def uncompressed_bytes(self) -> int:

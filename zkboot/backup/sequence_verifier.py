@@ -6,8 +6,8 @@ The same code verifies the files when they are written into a tarball and when t
 import hashlib
 import io
 import os
-from collections.abc import Callable
-from typing import Any, BinaryIO, cast
+from collections.abc import Callable, Iterable, Sequence
+from typing import Any, BinaryIO, NamedTuple, cast
 
 from zkboot.backup.manifest import Manifest
 from zkboot.errors import DamagedData, IncompatibleSettings
@@ -20,6 +20,21 @@ from zkboot.zookeeper.file_formats import data_files
 
 class TransactionGap(DamagedData):
     """Transactions are missing between two intact log entries, or between a snapshot and the first log entry after it."""
+
+
+class EpochLink(NamedTuple):
+    """The first transaction of an epoch, and the transaction that it follows in a set of files."""
+
+    previous_zxid: int
+    first_zxid: int
+
+
+def require_nothing_skipped(links: Sequence[EpochLink], committed_zxids: Iterable[int], name: str) -> None:
+    """Raise TransactionGap, which begins with `name`, if one of these committed transactions lies inside a link."""
+    for zxid in committed_zxids:
+        for previous_zxid, first_zxid in links:
+            if previous_zxid < zxid < first_zxid:
+                raise TransactionGap(f"{name}: transaction {first_zxid:#x} follows {previous_zxid:#x}, and {zxid:#x} is missing")
 
 
 class HashingReader(io.RawIOBase):
@@ -89,6 +104,7 @@ class SequenceVerifier:
         self.fuzzy_end_zxid = -1
         self.last_zxid = -1
         self.longest_payload_bytes = 0  # the longest log entry, or the longest data of a znode
+        self.epoch_links: list[EpochLink] = []  # the files alone cannot show a gap there
         self._all_read_after_zxid = -1  # all transactions after this zxid were read
         self._last_read_zxid = -1
         self._contiguous_after_zxid = -1  # the log entries after this zxid reach `_last_read_zxid` without a gap
@@ -149,6 +165,8 @@ class SequenceVerifier:
         if not is_next_zxid(record.zxid, self.last_zxid, self._damaged_snapshot_zxids):
             missing = f"transaction 0x{record.zxid:x} follows 0x{self.last_zxid:x}: those between are missing"
             raise TransactionGap(f"{path}, offset {record.offset}: {missing}")
+        if record.zxid != self.last_zxid + 1:
+            self.epoch_links.append(EpochLink(self.last_zxid, record.zxid))
         self.last_zxid = record.zxid
 
     def _track_contiguous_range(self, zxid: int) -> None:

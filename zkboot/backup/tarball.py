@@ -21,7 +21,6 @@ from zkboot.backup.gzip_stream import FAST_ZLIB, GZIP_WINDOW_BITS, GzipLibrary, 
 from zkboot.backup.manifest import PIECE_BYTES, TARBALL_SUFFIX, Manifest, TarballFile
 from zkboot.backup.sequence_verifier import HashingReader, SequenceVerifier
 from zkboot.errors import DamagedData
-from zkboot.zookeeper.file_formats.data_files import SnapshotInfo
 
 # This is a level of ISA-L. For ZooKeeper's files, it is 3 times as fast as zlib's level 1, and its result is a tenth smaller.
 # It is 8 times as fast as tar's level 6. Speed matters because a backup shares the machine with a server.
@@ -107,7 +106,7 @@ def verify_tarball(
     on_content: Callable[[str, bytes], None],
     checksums_only: bool = False,
     gzip_library: GzipLibrary = zlib,
-) -> SnapshotInfo | None:
+) -> SequenceVerifier:
     """Verify a tarball while it streams in: a server must be able to start from its files.
 
     `on_content(path, bytes)` gets the content of the files, in order. `checksums_only` is for files whose content was verified
@@ -115,7 +114,7 @@ def verify_tarball(
     the manifest. The decompressor gets only verified bytes, and `on_content` never gets more bytes than the manifest states.
 
     `gzip_library` is the decompressor. `FAST_ZLIB` wrote the tarball and needs half the time of `zlib`. But only `zlib` proves
-    that `tar xzf` can extract the tarball too. Returns the facts about the snapshot, or None with `checksums_only`.
+    that `tar xzf` can extract the tarball too. Returns the facts about the files; `checksums_only` finds none.
     """
     verifier = SequenceVerifier(manifest.largest)
     for file, stream in iter_files(manifest, chunks, on_content, gzip_library):
@@ -126,7 +125,7 @@ def verify_tarball(
             verifier.verify_file(stream, stream.path, file.size)
     if not checksums_only:
         _require_manifest_zxid_range(verifier, manifest, file_name_of(manifest))
-    return verifier.snapshot
+    return verifier
 
 
 def iter_files(

@@ -96,9 +96,7 @@ def backups(options: Namespace) -> int:
     if listing.selected_cluster_id or len(listing.writer_cluster_ids) < 2:
         listing = listing._replace(
             stream_coverage=read_or_unknown(
-                lambda: stream_continuity.find_extent_after_newest_backup(
-                    repository, listing.backups_with_all_writes, may_lack_read_access=True
-                )
+                lambda: stream_continuity.find_extent_after_newest_backup(repository, listing.backups_with_all_writes)
             )
         )
     if not listing.rows and repository.read_only and not options.of and not options.json:
@@ -134,8 +132,7 @@ def verify(options: Namespace) -> int:
     A drill's scratch server uses a loopback port and a limited heap. The drill stores the duration of the restore and the age of
     the data.
     """
-    from zkboot.backup import verify
-    from zkboot.restore import drill
+    from zkboot.restore import backup_verifier, drill
     from zkboot.upkeep import tasks
 
     settings, repository = open_selected_repository(options)
@@ -158,7 +155,7 @@ def verify(options: Namespace) -> int:
                 repository, settings, _select_backup_to_verify(options, settings, repository), hostname, make_logger(options)
             )
         else:
-            verify.verify_and_mark_backup(
+            backup_verifier.verify_and_mark_backup(
                 repository, _select_backup_to_verify(options, settings, repository), hostname, make_logger(options)
             )
     return EXIT_DONE

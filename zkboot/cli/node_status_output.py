@@ -23,7 +23,7 @@ from zkboot.model import (
     Server,
     Unknown,
 )
-from zkboot.policy import connectivity, data_loss, explain_skipped_rows, server_health
+from zkboot.policy import connectivity, explain_skipped_rows, lost_periods, server_health
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.text import escape_unprintable, format_duration, format_table
 
@@ -104,7 +104,7 @@ def _describe_cluster(view: ClusterView) -> Iterator[str]:
         record = observation.record
         state = f"generation {record.generation}, {record.state}; record revision {record.revision}"
         yield f"cluster {observation.cluster} ({record.cluster_id}): {state}"
-        if origin := data_loss.describe_data_losses(record):
+        if origin := lost_periods.describe_data_losses(record):
             yield origin
         if record.intent is not None:
             source_text = f" of {record.intent.source}" if record.intent.source else ""

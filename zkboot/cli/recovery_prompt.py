@@ -1,15 +1,19 @@
 """The checks before `reseed`, `restore` or `create` prompts for confirmation: whether it is possible, and what data is lost."""
 
 from argparse import Namespace
+from functools import partial
 
+from zkboot.actions.seeding import find_last_kept
 from zkboot.backup.repository import BackupRepository
 from zkboot.backup.restore_source import parse_restore_source
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.loop.cycle import plan_cycle
-from zkboot.model import ClusterRecord, GenerationState, Observation
+from zkboot.loop.unknown_facts import read_or_unknown
+from zkboot.model import ClusterRecord, GenerationState, KeptTransaction, Observation, Unknown
 from zkboot.operator import preconditions
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.data_loss import backup_is_lossless
+from zkboot.policy.lost_periods import describe_period
 from zkboot.restore.plans import RestorePlan
 from zkboot.settings.keys import Settings
 from zkboot.stream import point_in_time, search
@@ -19,10 +23,26 @@ from zkboot.zxids import counter_of
 SESSIONS_END_MESSAGE = "all sessions end"
 
 
-def check_preconditions_before_prompt(options: Namespace, world: World, settings: Settings) -> None:
-    """Raise CommandRefused now if the command would refuse after the prompt. The command repeats these checks, and has more."""
-    if not _is_already_confirmed(options, settings):
-        _refuse_if_paused_or_serving(world, settings, _try_observe_cluster(world, settings), options.replace_live)
+def describe_loss_before_prompt(options: Namespace, world: World, settings: Settings, command_name: str) -> str:
+    """Return the sentence about what `reseed` or `create` gives up.
+
+    Raises CommandRefused now if the command would refuse after the prompt. The command repeats these checks, and has more.
+    """
+    observation = None if _is_already_confirmed(options, settings) else _try_observe_cluster(world, settings)
+    _refuse_if_paused_or_serving(world, settings, observation, options.replace_live)
+    if command_name == "create":
+        return f"All writes from the cluster's creation until now are lost, and {SESSIONS_END_MESSAGE}"
+    data = observation.disk.data if observation else None
+    data_end = KeptTransaction(data.zxid, world.backups.read_logged_time(data.zxid)) if data else KeptTransaction(0, None)
+    return _describe_lost_period(world, observation, data_end)
+
+
+def _describe_lost_period(world: World, observation: Observation | None, data_end: KeptTransaction) -> str:
+    since = data_end.made_at
+    if observation and isinstance(observation.record, ClusterRecord):
+        kept = read_or_unknown(partial(find_last_kept, world, observation.record, data_end))
+        since = None if isinstance(kept, Unknown) else kept.made_at
+    return f"Writes {describe_period(since, None)} may be lost, and {SESSIONS_END_MESSAGE}"
 
 
 def _is_already_confirmed(options: Namespace, settings: Settings) -> bool:
@@ -64,19 +84,17 @@ def describe_restore_effect(
     observation = _try_observe_cluster(world, settings)
     if not options.dry_run:
         _refuse_if_paused_or_serving(world, settings, observation, options.replace_live)
+    period = _describe_lost_period(world, observation, KeptTransaction(restore_plan.last_zxid, restore_plan.last_timestamp))
     if observation is None or not isinstance(observation.record, ClusterRecord):
-        return f"{restore_plan.effect_description}. It is unknown how many later transactions are lost; {SESSIONS_END_MESSAGE}"
+        return f"{restore_plan.effect_description}. It is unknown how many later transactions are lost. {period}"
     if (
         parse_restore_source(restore_plan.source).stream_cluster_id or restore_plan.manifest.cluster_id
     ) != observation.record.cluster_id:
         return f"{restore_plan.effect_description}. All present data leaves the ensemble, and {SESSIONS_END_MESSAGE}"
     if _is_provably_lossless(world, observation, restore_plan):
         return f"{restore_plan.effect_description}. No write is lost"
-    return (
-        f"{restore_plan.effect_description}."
-        f" {_describe_lost_transactions(repository, observation.record.cluster_id, restore_plan.last_zxid)},"
-        f" and {SESSIONS_END_MESSAGE}"
-    )
+    lost_transactions = _describe_lost_transactions(repository, observation.record.cluster_id, restore_plan.last_zxid)
+    return f"{restore_plan.effect_description}. {lost_transactions}. {period}"
 
 
 def _is_provably_lossless(world: World, observation: Observation, restore_plan: RestorePlan) -> bool:

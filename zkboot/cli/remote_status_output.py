@@ -8,7 +8,7 @@ from zkboot.cli.json_schema import to_json_value
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.model import Action
 from zkboot.model.cycle import append_choices
-from zkboot.policy import data_loss
+from zkboot.policy import lost_periods
 from zkboot.remote import cluster_health, cluster_warnings, current_metrics, outage
 from zkboot.remote.cluster_health import Health
 from zkboot.remote.cluster_list import ClusterSummary
@@ -43,7 +43,7 @@ def format_status_text(facts: ClusterFacts, hints: HintRewriter = NO_REWRITING) 
         + (f"generation {facts.record.generation}, {facts.record.state}" if facts.record else "no record yet")
     ]
     if facts.record and facts.record.origin:
-        lines.append(data_loss.describe_data_losses(facts.record))
+        lines.append(lost_periods.describe_data_losses(facts.record))
     lines += _format_member_table(facts)
     is_in_outage = outage.is_in_outage(facts)
     # In an outage, the backup's age would read as the time whose writes are lost, although the stream has them.
@@ -103,10 +103,7 @@ def _describe_server_for_people(member: GroupInstance) -> str | None:
 
 def _explain_health(facts: ClusterFacts, health: Health, tolerance: int | None) -> str:
     """Return the end of the last line, which follows the health."""
-    count = sum(member.serves for member in facts.members)
-    serving = f"{count} of {facts.desired} instances are known to serve"
-    if count > facts.desired:  # Auto Scaling launches a replacement before it terminates a member
-        serving = f"{count} of {len(facts.members)} instances are known to serve, and the desired capacity is {facts.desired}"
+    serving = f"{sum(member.serves for member in facts.members)} of {facts.desired} instances are known to serve"
     parts = [serving] if tolerance is None else [serving, f"{tolerance} more may fail"]
     if health is Health.UNKNOWN and outage.is_in_outage(facts):
         parts = ["the quorum may be lost", serving]

@@ -142,8 +142,8 @@ def run_new_generation_command(options: Namespace, command_name: str, effect: st
         make_logger(options)(forced_recovery.abort_intent(build_world(settings), settings))
         return EXIT_DONE
     with report_nothing_done_on_signal():
-        recovery_prompt.check_preconditions_before_prompt(options, build_world(settings), settings)
-    confirm_with_cluster_name(options, settings, effect)
+        loss = recovery_prompt.describe_loss_before_prompt(options, build_world(settings), settings, command_name)
+    confirm_with_cluster_name(options, settings, f"{effect}. {loss}", plan=effect)
     return start_generation_and_back_up(
         options,
         lambda node_world, own_settings, log: forced_recovery.start_new_generation(

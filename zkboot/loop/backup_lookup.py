@@ -34,8 +34,7 @@ def add_backup_if_relevant(world: World, observation: Observation) -> Observatio
 
 def is_current_data_forked(world: World, record: ClusterRecord) -> bool:
     """Whether a generation from which a recovery may continue has two pasts. Raises UnknownFact."""
-    last_created = max(record.created, default=0)
-    return any(generation >= last_created for generation in world.backups.find_forked_generations(record.cluster_id))
+    return bool(data_loss.list_current_forks(record, world.backups.find_forked_generations(record.cluster_id)))
 
 
 def add_copy_bucket_facts(world: World, observation: Observation, record: ClusterRecord) -> Observation:

@@ -19,16 +19,16 @@ from zkboot.loop.lifecycle_hooks import (
     make_keep_alive,
 )
 from zkboot.loop.lost_acls import record_restart_for_lost_acls
-from zkboot.loop.node_state import NodeState
+from zkboot.loop.node_state import NodeState, last_health_probe
 from zkboot.loop.server_health import record_server_health
 from zkboot.loop.unknown_facts import read_or_unknown
-from zkboot.model import Action, Decision, GenerationState, Observation, ReasonCode, Unknown
+from zkboot.model import SERVING_MODES, Action, Decision, GenerationState, Observation, ReasonCode, Unknown
 from zkboot.model.cycle import append_choices
 from zkboot.node_protocols import ServerStats
 from zkboot.policy.canary import describe_heap_hold
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.common_rules import ACTIONS_ALLOWED_WITHOUT_AWS, decision_starts_server
-from zkboot.policy.data_loss import list_data_losses
+from zkboot.policy.lost_periods import list_data_losses
 from zkboot.policy.port_reports import should_probe_ports
 from zkboot.policy.reports import observation_with_report
 from zkboot.policy.server_health import needs_full_check_next
@@ -209,6 +209,8 @@ def write_state_before_action(
         node_state.fields["healthy"] = False
     if view.is_serving and view.quorum is not None:
         node_state.fields["restarts"] = 0
+    if (probe := last_health_probe(node_state.fields)) and probe.mode in SERVING_MODES and observation.disk.identity:
+        world.disk.note_served_zxid(observation.disk.identity, probe.zxid)
     past_losses = list_data_losses(view.record) if view.record is not None else ()
     if past_losses:
         node_state.fields["went_back"] = past_losses[-1].at

@@ -29,8 +29,8 @@ from zkboot.settings.loading import load_settings
 from zkboot.stream.local_purge import purge_if_disk_is_filling
 from zkboot.tls.auth_problems import read_secret_failure
 from zkboot.tls.status import is_renewal_overdue
-from zkboot.zookeeper.config import dynamic_config, tls_files, volumes
-from zkboot.zookeeper.data import deleted_files, lost_acls, node_state_file, startup_digest_check
+from zkboot.zookeeper.config import dynamic_config, tls_files
+from zkboot.zookeeper.data import deleted_files, lost_acls, node_state_file, served_transactions, startup_digest_check
 from zkboot.zookeeper.data.snapshot_verifier import SnapshotVerifier
 from zkboot.zookeeper.protocol import four_letter_words, health_probe, port_probe, tcp_timeouts
 
@@ -185,7 +185,6 @@ def seconds_until_full_check(
 def _gather_facts(settings: Settings) -> QuickCheckFacts:
     """Gather the facts, cheapest first. A fact that cannot be read may raise any exception."""
     node = settings.node
-    volumes.require_mounted_volumes(node)
     state = cast(NodeStateFields, node_state_file.read_node_state(node))
     server = (state["address"], settings.zookeeper.client_port)
     clock = SystemClock()
@@ -234,6 +233,8 @@ def _probe_health_and_save(settings: Settings, facts: QuickCheckFacts) -> bool:
     if updates := run_health_probes(facts, lambda address: health_probe.probe_member(settings, address)):
         with suppress(NodeLockBusy, OSError), hold_node_lock(settings.node.state_dir, 0.0, print, SystemClock()):
             node_state_file.write_node_state(settings.node, node_state_file.read_node_state(settings.node) | updates)
+            if (probe := last_health_probe(updates)) and probe.mode in SERVING_MODES:
+                served_transactions.note_if_due(settings.node, facts.generation_file["generation"], probe.zxid)
         return updates.get("healthy", True) and deleted_files.read_log_change_times(settings.node.log_dir) != log_times
     return True
 

@@ -22,6 +22,8 @@ from zkboot.model.facts import (
 )
 from zkboot.model.stored import ClusterRecord, Report, ReportedState
 
+RESCUER_IS_NEEDED = "with --cluster, the commands need the IAM policy `rescuer`"
+
 
 class ResourceNames(NamedTuple):
     """The names of the lifecycle hooks, folders and logs that a decision may refer to."""
@@ -159,4 +161,4 @@ def append_choices(message: str, choices: Sequence[str], is_halt: bool, one_a_li
     if not is_halt:
         return f"{message}; next step: {choices[0]}"
     listed = "".join(f"\n  - {choice}" for choice in choices) if one_a_line else f" {'; '.join(choices)}"
-    return f"{message}; an operator must choose:{listed}"
+    return f"{message}; {RESCUER_IS_NEEDED}; an operator must choose:{listed}"

@@ -59,6 +59,16 @@ class GenerationOrigin(NamedTuple):
     zxid: int  # its last transaction; 0 for an empty tree
     whole: bool = False  # the data is lossless: it provably has every acknowledged write
     parent: int | None = None  # the generation of that data; 0 for an empty tree or another cluster's; an older zkboot drops it
+    # If writes may be missing: the last transaction that is known to be kept, and its time. An older zkboot drops both.
+    kept: int | None = None  # after a fork, it is earlier than `zxid`
+    since: float | None = None
+
+
+class KeptTransaction(NamedTuple):
+    """The last transaction before a loss. `made_at` is the time by its leader's clock, or None if that is unknown."""
+
+    zxid: int
+    made_at: float | None
 
 
 class DataLoss(NamedTuple):
@@ -67,6 +77,7 @@ class DataLoss(NamedTuple):
     generation: int
     at: float
     zxid: int
+    since: float | None = None  # the time of that transaction; an older zkboot drops it
 
 
 class ReplacementRequest(NamedTuple):

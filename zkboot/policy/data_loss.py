@@ -1,4 +1,4 @@
-"""The proof that a new generation is lossless, and the record of the generations that may lack acknowledged writes.
+"""The proof that a new generation is lossless.
 
 A write is acknowledged only when a majority of the voters has logged it. So if the final data of at least half of the voters is
 known, these voters include a member of that majority, and the newest of their data has every acknowledged write. ZooKeeper's own
@@ -10,24 +10,26 @@ A shutdown report is a promise to stay stopped. A member that boots again must r
 The proof assumes that no disk has forgotten what it has logged. It is void if the stream shows otherwise.
 
 Each proof is about one generation and the next. The proof outlives a seed that never starts, because no write is acknowledged
-meanwhile. What earlier generations have lost stays in the record.
+meanwhile. What earlier generations have lost stays in the record (`lost_periods`).
 """
 
 from collections.abc import Iterable
 
-from zkboot.model import BackupSummary, ClusterRecord, Configuration, DataLoss, GenerationState, ReportedState, Server
+from zkboot.model import BackupSummary, ClusterRecord, Configuration, GenerationState, ReportedState, Server
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.ranking import DataRank, has_every_acknowledged_write, with_later_proposals
 from zkboot.policy.terms import election_rank
-from zkboot.text import format_time
 from zkboot.zxids import epoch_of
-
-MAX_RECORDED_LOSSES = 5  # losses of earlier generations in the record
 
 
 def generation_may_have_writes(record: ClusterRecord) -> bool:
     """Whether a server of the record's generation may have acknowledged a write. A seed does that alone, too."""
     return record.state is GenerationState.CREATED or record.started
+
+
+def list_current_forks(record: ClusterRecord, forked_generations: Iterable[int]) -> list[int]:
+    """Return those of the forked generations from which a recovery may continue, oldest first."""
+    return sorted(generation for generation in forked_generations if generation >= max(record.created, default=0))
 
 
 def inherited_lossless_zxid(record: ClusterRecord | None) -> int | None:
@@ -133,32 +135,3 @@ def seed_may_lack_writes(record: ClusterRecord, zxid: int) -> bool:
     """Whether acknowledged writes may be missing if the seed's data ends with `zxid`, so that the clients must be told."""
     lossless = record.origin is not None and record.origin.whole and zxid >= record.origin.zxid
     return record.state is not GenerationState.CREATING and not lossless  # an empty tree has no sessions
-
-
-def list_data_losses(record: ClusterRecord) -> tuple[DataLoss, ...]:
-    """Return the last generations that may lack writes, oldest first. The record's own generation is included."""
-    origin = record.origin
-    return (
-        record.losses if origin is None or origin.whole else (*record.losses, DataLoss(record.generation, origin.at, origin.zxid))
-    )
-
-
-def losses_for_next_generation(record: ClusterRecord) -> tuple[DataLoss, ...]:
-    """Return the losses for the record of the next generation. A generation that no client has seen has lost nothing."""
-    return list_data_losses(record)[-MAX_RECORDED_LOSSES:] if generation_may_have_writes(record) else record.losses
-
-
-def describe_data_losses(record: ClusterRecord) -> str:
-    """Return when the generation began, and which writes it and earlier generations may lack, or "" if that is unrecorded."""
-    origin = record.origin
-    lines = [_describe_data_loss(loss) for loss in reversed(list_data_losses(record))]
-    if origin is not None and origin.whole:
-        result = "it kept all that the generation before it had" if lines else "nothing was lost"
-        lines.insert(0, f"generation {record.generation} began at {format_time(origin.at)}: {result}")
-    return "\n".join(lines)
-
-
-def _describe_data_loss(loss: DataLoss) -> str:
-    lost = f"writes after transaction {loss.zxid:#x} may be missing" if loss.zxid else "all earlier writes are missing"
-    ended = "and all sessions were ended; see docs/after-lost-writes.md"
-    return f"generation {loss.generation} began at {format_time(loss.at)}: {lost}, {ended}"

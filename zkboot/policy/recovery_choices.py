@@ -60,8 +60,8 @@ def list_recovery_choices(view: ClusterView) -> Iterator[str]:
     copy_advice = view.observation.copy_restore_advice
     from_copy = [f"{copy_advice}, {MAY_LOSE_WRITES}"] if copy_advice else []
     reseed = [
-        f"`zkboot reseed` on {instance_id} continues from its data ({zxid:#x} of epoch {epoch}), {MAY_LOSE_WRITES}"
-        for (epoch, zxid), instance_id, _ in view.ranked_survivor_data[:1]
+        f"`zkboot reseed` on {instance_id} continues from its data up to {zxid:#x}, {MAY_LOSE_WRITES}"
+        for (_, zxid), instance_id, _ in view.ranked_survivor_data[:1]
     ]
     newest = restore if backup_is_newer_than_survivors(view) else reseed
     if newest and lacks_required_proof(view):

@@ -116,7 +116,9 @@ def _dump_document(document: JsonObject, schema: int) -> bytes:
 
 
 def _origin_or_loss_to_json(entry: GenerationOrigin | DataLoss) -> JsonObject:
-    return {name: value for name, value in entry._asdict().items() if value is not None} | {"zxid": hex(entry.zxid)}
+    return {
+        name: hex(value) if name in ("zxid", "kept") else value for name, value in entry._asdict().items() if value is not None
+    }
 
 
 def _claim_to_json(claim: Claim) -> JsonObject:
@@ -212,12 +214,15 @@ def _parse_origin(origin: JsonField) -> GenerationOrigin:
         fields["zxid"].as_zxid(),
         fields["whole"].as_bool(),
         fields["parent"].as_non_negative_int() if "parent" in fields else None,
+        fields["kept"].as_zxid() if "kept" in fields else None,
+        fields["since"].as_timestamp() if "since" in fields else None,
     )
 
 
 def _parse_loss(loss: JsonField) -> DataLoss:
-    fields = loss.require_fields(*DataLoss._fields)
-    return DataLoss(fields["generation"].as_generation(), fields["at"].as_timestamp(), fields["zxid"].as_zxid())
+    fields = loss.require_fields("generation", "at", "zxid")
+    since = fields["since"].as_timestamp() if "since" in fields else None
+    return DataLoss(fields["generation"].as_generation(), fields["at"].as_timestamp(), fields["zxid"].as_zxid(), since)
 
 
 def _parse_scope(scope: JsonField) -> ClusterScope:

@@ -56,7 +56,7 @@ def export_datadir(
         try:
             with DataFileWriter(TargetFolders(staging, staging)) as writer, segment_reader.advise_earlier_point():
                 with repository.advise_on_damage(manifest.name):
-                    snapshot = writer.extract_backup(manifest, repository.read_tarball(manifest.name), "unpacking")
+                    snapshot = writer.extract_backup(repository, manifest, "unpacking")
                 writer.write_blocks_as_logs(
                     track_largest_record(chain.stream.read_blocks(chain.spans, "adding") if chain else ())
                 )

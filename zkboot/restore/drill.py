@@ -293,7 +293,7 @@ def extract_backup_timed(repository: BackupRepository, manifest: Manifest, data_
     """Extract the tarball's files below `data_dir`, and verify every byte. Return how many seconds that took."""
     began = time.monotonic()
     with files.os_errors_as_unknown_fact(), DataFileWriter(TargetFolders(data_dir, data_dir)) as writer, step("unpack"):
-        writer.extract_backup(manifest, repository.read_tarball(manifest.name), "unpacking", zlib)  # as gzip would
+        writer.extract_backup(repository, manifest, "unpacking", zlib)  # as gzip would
     return time.monotonic() - began
 
 

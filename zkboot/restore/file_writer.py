@@ -15,6 +15,8 @@ from zkboot import files
 from zkboot.backup import progress, tarball
 from zkboot.backup.gzip_stream import FAST_ZLIB, GzipLibrary
 from zkboot.backup.manifest import Manifest
+from zkboot.backup.repository import BackupRepository
+from zkboot.stream import epoch_links
 from zkboot.zookeeper.file_formats import data_files
 from zkboot.zookeeper.file_formats.data_files import SnapshotInfo
 from zkboot.zookeeper.file_formats.log_blocks import LogBlock
@@ -74,19 +76,21 @@ class DataFileWriter:
                 os.close(self._descriptor)
 
     def extract_backup(
-        self, manifest: Manifest, tarball_chunks: Iterator[bytes], progress_verb: str, inflater: GzipLibrary = FAST_ZLIB
+        self, repository: BackupRepository, manifest: Manifest, progress_verb: str, inflater: GzipLibrary = FAST_ZLIB
     ) -> SnapshotInfo | None:
-        """Write the files of a backup, and verify every byte. Return the snapshot's facts. Raises DamagedData."""
+        """Write the files of a backup, and verify every byte. Return the snapshot's facts. Raises DamagedData, UnknownFact."""
         with (
             progress.show_progress_bar(f"{progress_verb} {manifest.name}", manifest.uncompressed_bytes) as advance_progress,
-            prefetch_chunks(tarball_chunks) as chunks,
+            prefetch_chunks(repository.read_tarball(manifest.name)) as chunks,
         ):
 
             def store(path: str, chunk: bytes) -> None:
                 self.append_to_file(path, chunk)
                 advance_progress(len(chunk))
 
-            return tarball.verify_tarball(manifest, chunks, store, gzip_library=inflater)
+            verified = tarball.verify_tarball(manifest, chunks, store, gzip_library=inflater)
+        epoch_links.require_stream_agrees(repository, manifest.identity, verified.epoch_links, tarball.file_name_of(manifest))
+        return verified.snapshot
 
     def write_blocks_as_logs(self, blocks: Iterable[LogBlock], max_bytes: float = math.inf) -> int:
         """Write transactions as further logs, and return their size in bytes. Blocks beyond `max_bytes` are only counted."""

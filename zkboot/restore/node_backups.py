@@ -12,13 +12,14 @@ from zkboot.backup import catalogue, moved_marker, progress
 from zkboot.backup.repository import BackupRepository
 from zkboot.backup.restore_source import RestoreSource, parse_restore_source
 from zkboot.backup.verify import LogCallback
-from zkboot.errors import AccessDenied, DamagedData, UnknownFact, ZkbootError
-from zkboot.model import BackupSummary, ClusterIdentity, GenerationOrigin, Report, StreamEnds
+from zkboot.errors import AccessDenied, DamagedData, UnknownFact, UnreadableObject, ZkbootError
+from zkboot.model import BackupSummary, ClusterIdentity, GenerationOrigin, KeptTransaction, Report, StreamEnds
 from zkboot.restore import active_cluster, leftover_backups, seed_files
 from zkboot.restore.seed_files import summarize_backup, summarize_backup_with_stream
 from zkboot.settings.loading import Settings
 from zkboot.stream import fork_markers, log_shipping, log_tails, replay, search
 from zkboot.stream.buckets import BackupBuckets
+from zkboot.stream.clock_jumps import read_time_ms
 from zkboot.stream.committed_log import CommittedLogReader
 from zkboot.stream.lineage_markers import LineageMarker
 from zkboot.stream.point_in_time import LATEST, RestoreChain
@@ -102,6 +103,18 @@ class NodeBackups:
                 list_objects = RepositoryBucket(self._primary).list
                 return fork_markers.list_forked_generations(list_objects, self._primary.stream_prefix, cluster_id)
         return frozenset()
+
+    def read_fork_point(self, identity: ClusterIdentity) -> KeptTransaction:
+        marker = None
+        with suppress(AccessDenied, DamagedData, UnreadableObject):
+            marker = self._primary.store.get(fork_markers.build_marker_key(self._primary.stream_prefix, identity))
+        return fork_markers.parse_fork_point(marker or b"")
+
+    def read_logged_time(self, zxid: int) -> float | None:
+        with suppress(OSError):
+            record = self._open_log_reader().read_first_record_from(zxid)
+            return read_time_ms(record.payload) / 1000 if record and record.zxid == zxid else None
+        return None
 
     def find_highest_generation_and_epoch(self, cluster_id: str) -> tuple[int, int]:
         used = [(0, 0)]  # pairs of a generation and an epoch

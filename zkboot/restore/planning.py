@@ -13,13 +13,14 @@ from zkboot.backup.catalogue import BackupEntry, Catalogue
 from zkboot.backup.repository import BackupRepository
 from zkboot.backup.restore_source import RestoreSource, parse_restore_source
 from zkboot.backup.sequence_verifier import require_compatible_settings
-from zkboot.backup.verify import LogCallback, verify_and_mark_backup
+from zkboot.backup.verify import LogCallback
 from zkboot.errors import UnknownFact
 from zkboot.loop.cycle import plan_cycle
 from zkboot.model import BackupSummary, ClusterIdentity, ClusterRecord, GenerationState
 from zkboot.operator.preconditions import CommandRefused
 from zkboot.record import store as records
 from zkboot.restore import clone_warnings, planned_move, plans, source_selection
+from zkboot.restore.backup_verifier import verify_and_mark_backup
 from zkboot.restore.seed_files import require_disk_space
 from zkboot.restore.stream_verifier import verify_stream
 from zkboot.settings.loading import Settings

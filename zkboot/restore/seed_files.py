@@ -122,7 +122,7 @@ def _write_backup(resolved: ResolvedSource, writer: DataFileWriter, log: LogCall
         f"{format_size(manifest.uncompressed_bytes)} in {len(manifest.files)} files"
     )
     with resolved.repository.advise_on_damage(name, is_marked=True):
-        snapshot = writer.extract_backup(manifest, resolved.repository.read_tarball(name), "restoring")
+        snapshot = writer.extract_backup(resolved.repository, manifest, "restoring")
     log(
         f"the backup {name} is intact: verified to 0x{manifest.last:x},"
         f" {format_size_and_rate(manifest, time.monotonic() - began)}"

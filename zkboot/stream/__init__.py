@@ -8,6 +8,7 @@ A backup and the stream after it give the data at any restore point. The manual 
 | writing | `committed_log` reads the server's log, `log_shipping` uploads it, `upload_progress` records how far |
 | before writing | `fork_check` compares the log with the stream; `segment_store` has the operations that both need |
 | reading | `listing` interprets the keys, `segment_reader` reads the segments, and `replay` has `Stream`, which finds the path |
+| checking a backup | `epoch_links` finds a log that was deleted at the end of an epoch |
 | how far it reaches | `reach` follows the stream from a backup, and makes each restore chain |
 | finding a restore point | `search` is the entry, with `point_in_time` and `cutoff_search`; `log_tails` goes beyond the stream |
 | deleting | `compaction` in the bucket, `local_purge` on the node's disk |

@@ -14,6 +14,7 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from zkboot.errors import DamagedData
+from zkboot.stream.clock_jumps import read_time_ms
 from zkboot.stream.segments import MAX_SEGMENT_TRANSACTIONS
 from zkboot.zookeeper.file_formats import data_files, txnlog
 from zkboot.zookeeper.file_formats.data_files import LogEntry
@@ -79,6 +80,19 @@ class CommittedLogReader:
             for log in logs:
                 if log.zxid >= first_log_zxid and (record := self._search_log(log.path, zxid)):
                     return record
+        return None
+
+    def read_last_record_made_until(self, time_ms: int) -> LogEntry | None:
+        """Return the last record before the first one with a later time; None if the logs have none. Raises OSError."""
+        for log in reversed(data_files.list_data_files(self._log_folder, data_files.LOG_PREFIX)):
+            last = None
+            with suppress(DamagedData):
+                for record in txnlog.read_log(log.path, self._max_record_bytes):
+                    if read_time_ms(record.payload) > time_ms:
+                        break
+                    last = record
+            if last is not None:
+                return last
         return None
 
     def _search_log(self, path: str, zxid: int) -> LogEntry | None:

@@ -4,6 +4,7 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from zkboot.backup.repository import BackupRepository
+from zkboot.model import ClusterIdentity
 from zkboot.stream import clock_jumps, fork_markers, lineage_markers, segments
 from zkboot.stream.lineage_markers import LineageMarker
 from zkboot.stream.segments import Position, Segment
@@ -55,3 +56,11 @@ def parse_listing(
         jumps=clock_jumps.parse_marker_keys(objects, prefix, cluster_id),
         forked_generations=fork_markers.parse_marker_keys(objects, prefix, cluster_id),
     )
+
+
+def list_segments_near(repository: BackupRepository, identity: ClusterIdentity, zxid: int) -> list[Segment]:
+    """Return a generation's segments and log tails that end after `zxid`, and some earlier ones. Raises UnknownFact."""
+    prefix = repository.stream_prefix
+    start_key = segments.build_listing_start_key(prefix, identity, 0 if segments.is_early_in_epoch(zxid) else zxid)
+    objects = repository.store.list(f"{start_key.rpartition('/')[0]}/", start_key).objects
+    return list(segments.parse_segment_keys(objects.items(), prefix, identity.cluster_id, include_log_tails=True))

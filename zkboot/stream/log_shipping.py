@@ -131,6 +131,7 @@ class LogShipper:
         self._last_segment_start = 0  # the zxid that this node's last segment with transactions follows
         self._checked_term: tuple[object, ...] = ()  # the server's term in which its data was last checked for a fork
         self._unsure_turns = 0
+        self._lag: fork_check.Lag | None = None
         self._unlogged_zxids: list[tuple[float, int]] = []  # the last zxid of each range that this server skipped, and when
         self.is_forked = False  # the generation has a fork marker in this bucket
         self.max_defer_seconds = 0.0  # how long transactions that change no znode may wait for the next segment
@@ -183,12 +184,14 @@ class LogShipper:
     def forget_check(self) -> None:
         """Check for a fork again before the next upload. A server that has not served may come back with other data."""
         self._checked_term = ()
+        self._lag = None
         self.is_forked = False
 
     def _may_upload(self, status: VoterStatus) -> bool:
         """Check for a fork after each election, and again after its first transaction. Raises the errors of that check.
 
-        A follower whose logs cannot tell holds back for some turns, so that the leader's check comes first.
+        A follower whose logs cannot tell holds back for some turns, so that the leader's check comes first. No such server
+        uploads while it is below the stream's end: either it catches up, or the leader proves a fork.
         """
         term = status.identity, epoch_of(status.zxid), counter_of(status.zxid) == 0, status.is_leader
         if term == self._checked_term:
@@ -196,9 +199,15 @@ class LogShipper:
         reader = self._reader if self._reader and status.identity == self._identity else self._open_log_reader()
         history = fork_check.LocalHistory(reader, status.identity, status.zxid, status.is_leader)
         consequence = f"nothing is sent to {self._bucket.bucket}"
-        is_sure = fork_check.check_history(self._bucket, self._prefix, history, consequence, self._last_segment_start)
+        if self._lag:
+            fork_check.require_lag_is_no_fork(self._bucket, self._prefix, history, self._lag, consequence)
+        comparison = fork_check.check_history(self._bucket, self._prefix, history, consequence, self._last_segment_start)
         self.is_forked = False
-        if not is_sure and self._unsure_turns < MAX_UNSURE_TURNS:
+        if comparison.later_segment:
+            self._lag = fork_check.Lag(status.zxid, comparison.later_segment, time.time()) if status.is_leader else None
+            return False
+        self._lag = None
+        if not comparison.continues_stream and self._unsure_turns < MAX_UNSURE_TURNS:
             self._unsure_turns += 1
             return status.is_leader
         self._checked_term = term

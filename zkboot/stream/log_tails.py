@@ -4,7 +4,6 @@ A log tail may hold proposals that were never committed, so `search` uses only t
 tail counts up to a transaction that the caller knows from elsewhere, such as a shutdown report.
 """
 
-from collections.abc import Mapping
 from contextlib import suppress
 
 from zkboot.backup.catalogue import has_all_acknowledged_writes
@@ -12,6 +11,7 @@ from zkboot.backup.repository import BackupRepository
 from zkboot.errors import AccessDenied
 from zkboot.model import ClusterIdentity, StreamEnds
 from zkboot.stream import reach, segments
+from zkboot.stream.listing import list_segments_near
 from zkboot.stream.point_in_time import RestoreChain, RestorePoint
 from zkboot.stream.segments import Position
 
@@ -21,13 +21,10 @@ def list_stream_ends(repository: BackupRepository, identity: ClusterIdentity, af
 
     A role without rights for the stream finds nothing, and has uploaded nothing either.
     """
-    prefix = repository.stream_prefix
-    start_key = segments.build_listing_start_key(prefix, identity, 0 if segments.is_early_in_epoch(after_zxid) else after_zxid)
-    objects: Mapping[str, float] = {}
+    listed: list[segments.Segment] = []
     if repository.stream_enabled:
         with suppress(AccessDenied):
-            objects = repository.store.list(f"{start_key.rpartition('/')[0]}/", start_key).objects
-    listed = segments.parse_segment_keys(objects.items(), prefix, identity.cluster_id, include_log_tails=True)
+            listed = list_segments_near(repository, identity, after_zxid)
     later = [segment for segment in listed if segment.last_zxid > max(segment.after_zxid, after_zxid)]
     return StreamEnds(
         max((segment.last_zxid for segment in later if not segment.is_log_tail), default=0),

@@ -17,13 +17,14 @@ from zkboot.backup.catalogue import BackupEntry, Catalogue
 from zkboot.backup.file_selection import BackupFileSet, DataFolders, open_consistent_files
 from zkboot.backup.manifest import CURRENT_SUFFIX, MANIFEST_SUFFIX, TARBALL_SUFFIX, Manifest
 from zkboot.backup.repository import BackupRepository
-from zkboot.backup.sequence_verifier import max_loadable_record_bytes
-from zkboot.backup.verify import LogCallback, format_size_and_rate, verify_and_mark_backup
+from zkboot.backup.sequence_verifier import max_loadable_record_bytes, require_nothing_skipped
+from zkboot.backup.verify import LogCallback, format_size_and_rate
 from zkboot.errors import DamagedData, StaleState, UnknownFact
 from zkboot.restore import stream_continuity
+from zkboot.restore.backup_verifier import verify_and_mark_backup
 from zkboot.settings.loading import Settings
 from zkboot.steps import step
-from zkboot.stream import fork_check, log_shipping, upload_progress
+from zkboot.stream import epoch_links, fork_check, log_shipping, upload_progress
 from zkboot.stream.committed_log import AFTER_ALL_ZXIDS
 from zkboot.text import format_size
 from zkboot.upkeep import cold_backup, lease, schedule
@@ -36,7 +37,7 @@ from zkboot.upkeep.node_facts import (
 )
 from zkboot.world import World
 from zkboot.zookeeper.config import zoo_cfg
-from zkboot.zookeeper.data import folder_contents
+from zkboot.zookeeper.data import folder_contents, served_transactions
 from zkboot.zookeeper.data.ttl_znodes import has_extended_types
 from zkboot.zxids import epoch_of
 
@@ -84,6 +85,14 @@ def require_no_fork(repository: BackupRepository, settings: Settings, node: Node
     last_zxid = node.required_zxid if node.required_zxid > 0 else AFTER_ALL_ZXIDS - 1
     history = fork_check.LocalHistory(log_shipping.open_log_reader(settings), node.identity, last_zxid)
     fork_check.require_no_fork(repository, history, "no backup is made")
+
+
+def require_no_deleted_log(repository: BackupRepository, settings: Settings, node: NodeFacts, file_set: BackupFileSet) -> None:
+    """Raise DamagedData if the files skip a transaction that this server has served, or that the stream has."""
+    links = file_set.verifier.epoch_links
+    with files.os_errors_as_unknown_fact():
+        require_nothing_skipped(links, served_transactions.read_noted_zxids(settings.node.data_dir), settings.node.log_dir)
+    epoch_links.require_stream_agrees(repository, node.identity, links, settings.node.log_dir)
 
 
 def create_hot_backup(
@@ -253,6 +262,7 @@ def upload_backup(
 
     Raises DamagedData if a file changed meanwhile. After an error the upload is aborted.
     """
+    require_no_deleted_log(repository, settings, node, file_set)
     name, written = upload_tarball(repository, settings, file_set, start.earlier_backups, held_lease, log)
     manifest = Manifest(
         name=name,

@@ -6,7 +6,7 @@ from zkboot.backup.verify import LogCallback
 from zkboot.errors import UnknownFact
 from zkboot.model import ClusterRecord, DataLoss
 from zkboot.monitoring.notices import Notice, save_notice
-from zkboot.policy.data_loss import list_data_losses
+from zkboot.policy.lost_periods import list_data_losses
 from zkboot.record import store as records
 from zkboot.restore.node_backups import has_writes_after
 from zkboot.settings.keys import Settings

@@ -52,7 +52,7 @@ def is_due_after_gap(repository: BackupRepository, settings: Settings, backups: 
     if backups.newest_undamaged is None:
         return False
     manifest = repository.read_manifest_or_mark_damaged(backups.newest_undamaged.name, os.uname().nodename)
-    is_of_this_generation = read_disk_identity(settings) == (manifest.cluster_id, manifest.generation)
+    is_of_this_generation = read_disk_identity(settings) == manifest.identity
     return is_of_this_generation and stream_continuity.has_gap_after(repository, manifest, missed_zxid)
 
 

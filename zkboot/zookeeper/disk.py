@@ -19,7 +19,14 @@ from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.model import ClusterIdentity, Configuration, Disk, DiskData, DiskState, QuarantineEntry
 from zkboot.settings import sizing
 from zkboot.zookeeper.config import dynamic_config, pending_config, zoo_cfg
-from zkboot.zookeeper.data import folder_contents, node_state_file, session_reset, startup_digest_check, ttl_znodes
+from zkboot.zookeeper.data import (
+    folder_contents,
+    node_state_file,
+    served_transactions,
+    session_reset,
+    startup_digest_check,
+    ttl_znodes,
+)
 from zkboot.zookeeper.data.folder_contents import ACCEPTED_EPOCH_FILE, CURRENT_EPOCH_FILE
 from zkboot.zookeeper.data.generation_file import GenerationFile, SeedBuildJournal
 from zkboot.zookeeper.data.quarantine import Quarantine
@@ -49,7 +56,13 @@ class NodeDisk:
         verifier = verifier_class(
             max_record_bytes, node.run_dir, lambda: server_service.from_settings(settings).uptime_seconds() is not None
         )
-        self._contents_reader = folder_contents.DataFolderReader(self._data_dir, self._log_dir, max_record_bytes, verifier)
+        self._contents_reader = folder_contents.DataFolderReader(
+            self._data_dir,
+            self._log_dir,
+            max_record_bytes,
+            verifier,
+            lambda: served_transactions.read_noted_zxids(self._data_dir),
+        )
         self._quarantine = Quarantine(self._data_dir, self._log_dir, self._conf_dir)
 
     # --- reading
@@ -96,6 +109,7 @@ class NodeDisk:
             return disk._replace(myid=dynamic_config.read_myid(self._data_dir))
         fields = generation._asdict()
         served_zxid = fields.pop("served_zxid")
+        del fields["noted_zxids"]
         if served_zxid > max(disk_contents.zxid, 0) and not disk_contents.damage:
             disk = disk._replace(state=DiskState.DAMAGED, why="its transaction log was deleted while the server ran")
         return disk._replace(**fields)
@@ -145,6 +159,9 @@ class NodeDisk:
             self._rewrite_missing_myid()
             if not files.exists(dynamic_config.zoo_cfg_path(self._conf_dir)):
                 dynamic_config.write_committed(self._conf_dir, configuration)  # the next start writes the rest of zoo.cfg
+
+    def note_served_zxid(self, identity: ClusterIdentity, zxid: int) -> None:
+        served_transactions.note_if_due(self._settings.node, identity.generation, zxid)
 
     def _rewrite_missing_myid(self) -> None:
         """Write myid again from the generation file. No server starts without myid."""

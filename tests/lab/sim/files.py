@@ -320,6 +320,9 @@ class NodeDisk:
             files.log = [*files.log, Transaction((epoch << 32) + 1, REWOUND)]
         return ""
 
+    def note_served_zxid(self, identity: ClusterIdentity, zxid: int) -> None:
+        """Do nothing: a simulated disk has one log, and loses no part of it."""
+
     def mark_commit_point_passed(self) -> None:
         files = self._mounted()
         self._point("fence on disk")

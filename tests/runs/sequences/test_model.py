@@ -74,8 +74,8 @@ def test_a_hidden_write_is_expected_as_long_as_its_history_goes_on() -> None:
 
 def test_status_must_tell_of_a_loss_also_after_a_later_generation() -> None:
     lossy, whole = history("ab", True, [AFTER_B, THIRD], ALLOWED), history("abcd", False, [WHOLE], [])
-    assert list(of_status(lossy, "nothing was lost")) and not list(of_status(lossy, "writes may be missing"))
-    assert list(of_status(whole, "writes may be missing")) and not list(of_status(whole, "nothing was lost"))
+    assert list(of_status(lossy, "nothing was lost")) and not list(of_status(lossy, "the lost period is"))
+    assert list(of_status(whole, "the lost period is")) and not list(of_status(whole, "nothing was lost"))
 
 
 def test_the_first_hundred_seeds_draw_each_event_and_can_be_named_by_hand() -> None:

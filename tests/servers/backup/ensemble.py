@@ -14,10 +14,11 @@ from tests.lab.stream import read_catalogue
 from zkboot.aws import backup_locations
 from zkboot.aws.backup_bucket import S3BackupStore
 from zkboot.aws.s3_store import S3Store
-from zkboot.backup import catalogue, verify
+from zkboot.backup import catalogue
 from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import BackupRepository
 from zkboot.host.clock import SystemClock
+from zkboot.restore import backup_verifier
 from zkboot.restore.node_backups import NodeBackups
 from zkboot.settings.keys import Backup, Settings
 from zkboot.stream.buckets import BackupBuckets
@@ -60,7 +61,7 @@ class BackupNode:
         tasks.run_scheduled_backup(self.world, self.buckets, self.settings, self.said.append)
 
     def verify(self, manifest: Manifest) -> None:
-        verify.verify_and_mark_backup(
+        backup_verifier.verify_and_mark_backup(
             BackupRepository.from_settings(self.store, self.settings), manifest, "a test", self.said.append
         )
 

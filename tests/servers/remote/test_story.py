@@ -1,6 +1,5 @@
 """An operator runs an ensemble of real servers without opening a shell."""
 
-import re
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -146,7 +145,9 @@ def test_a_restore_goes_to_the_transaction_that_was_shown(zk: Group, monkeypatch
     first = run_zkboot_cli("backups", "--json").out
     write_and_back_up("/too")
     name = max(one["name"] for one in parse_and_validate(first, "backup"))
-    assert "At least " in (said := done("restore", name, "--dry-run").out) and "the ensemble, and all sessions end" in said
+    assert (
+        "At least " in (said := done("restore", name, "--dry-run").out) and "until now may be lost, and all sessions end" in said
+    )
     monkeypatch.setattr(request_sender, "confirm_with_cluster_name", lambda *_: pytest.fail("it asks, and refuses afterwards"))
     for command in ("restore", "reseed"):
         assert "add --replace-live" in run_zkboot_cli(command).err
@@ -178,7 +179,7 @@ def test_a_halt_ends_the_wait_and_is_answered_once(zk: Group, agents: SsmAgents,
     # If the restore is slow, the command also checks that the agent lives, with the document `look`.
     *_, first_copy, second_copy = (sent for sent in agents.sent if sent[1] == "rescue")
     assert first_copy == second_copy
-    assert re.search("nothing was lost|it kept all", done("status", "--wait", "--timeout", "5m").out)
+    assert "nothing was lost in this recovery" in done("status", "--wait", "--timeout", "5m").out
     instance, document, request = second_copy
     in_time = decode_request(request)._replace(expires=decode_request(request).expires + 3600)
     assert agents.deliver(instance, document, in_time.encode()).code == 0, "the outcome of the first copy"

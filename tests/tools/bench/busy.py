@@ -21,11 +21,12 @@ from tests.lab.stream import BACKUPS_PREFIX, MAX_ENTRY_BYTES, STREAMS_PREFIX, Me
 from tests.lab.zk_data import SEAL_END
 from tests.tools.bench import tables
 from tests.tools.bench.figures import Figure, Figures, Step
-from zkboot.backup import file_selection, tarball, verify
+from zkboot.backup import file_selection, tarball
 from zkboot.backup.repository import BackupRepository
 from zkboot.backup.store import ObjectListing
 from zkboot.history import past_znodes, reader
 from zkboot.model import Configuration, Mode
+from zkboot.restore import backup_verifier
 from zkboot.settings.keys import Backup
 from zkboot.stream import local_purge, point_in_time, search, segments, upload_progress
 from zkboot.upkeep.schedule import TIMER_PERIOD_SECONDS
@@ -101,7 +102,7 @@ def work(job: str, root: Path) -> None:
             file_selection.DataFolders(*[f"{root}/data/version-2"] * 2, MAX_ENTRY_BYTES), 0
         ) as found:
             tarball.write_tarball(found, time.time(), MAX_ENTRY_BYTES, lambda piece: None)
-        verify.verify_and_mark_backup(
+        backup_verifier.verify_and_mark_backup(
             repository, repository.read_named_or_latest_manifest(None, ""), "", print, checksums_only=True
         )
     elif job == "show":

@@ -38,7 +38,7 @@ LOOK_EVERY = 0.2  # seconds between two looks while the region is only watched
 # Of all log messages, the story quotes only those that tell a decision or its result.
 QUOTED = re.compile(
     r"creating cluster|is stuck|joined as server \d+(;|, replacing)|leaves the configuration|with its own data"
-    r"|too few voters remain|history may have gone back|halted: (?!too few voters)"
+    r"|too few voters remain|because writes may be missing|halted: (?!too few voters)"
 )
 
 

@@ -171,9 +171,9 @@ def _of_sessions(sight: Sight, begun: Sequence[Generation], excused: bool) -> It
 
 def of_status(history: History, status: str) -> Iterator[str]:
     """Yield what is untrue in the output of `zkboot status` at the end."""
-    if history.went_back and "missing" not in status:
+    if history.went_back and "lost period" not in status:
         yield "writes or sessions were lost, and `zkboot status` does not say so"
-    if "missing" in status and all(one.whole for one in history.generations):
+    if "lost period" in status and all(one.whole for one in history.generations):
         yield "`zkboot status` tells of a loss, and no generation began with one"
 
 

@@ -38,7 +38,7 @@ READINGS = {
     "aws.s3_store.S3Store.__init__": None,
     "aws.s3_store.S3Store.get_secret": "a key",
     "cli.heap_commands._read_losses": ("", []),
-    "cli.recovery_prompt.check_preconditions_before_prompt": None,
+    "cli.recovery_prompt.describe_loss_before_prompt": "All is lost",
     "cli.migration_commands.load_settings_with_origins": MagicMock(),
     "cli.restart_wait.RestartWaiter.__init__": None,
     "cli.restart_wait.RestartWaiter.describe_earlier_changes": "a refresh",

@@ -1,6 +1,6 @@
 """What proves that the members have gone back to older data, what does not, and what follows from the proof."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from threading import Event
 from types import SimpleNamespace
@@ -13,11 +13,20 @@ from tests.lab.zk_data import LOG_HEADER, write_snapshot
 from tests.unit.streams import SETTINGS, TimedTransaction, cluster_with_two_backups, pack_transaction
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.loop import backup_lookup
-from zkboot.model import ClusterIdentity, StreamEnds
+from zkboot.model import ClusterIdentity, KeptTransaction, StreamEnds
 from zkboot.monitoring.notices import DEGRADING_NOTICES, read_notices
-from zkboot.policy import data_loss
+from zkboot.policy import data_loss, lost_periods
 from zkboot.settings.keys import Node
-from zkboot.stream import fork_markers, lineage_markers, log_shipping, search, segments, shutdown_reports, upload_progress
+from zkboot.stream import (
+    clock_jumps,
+    fork_markers,
+    lineage_markers,
+    log_shipping,
+    search,
+    segments,
+    shutdown_reports,
+    upload_progress,
+)
 from zkboot.stream.fork_markers import ForkedStream
 from zkboot.stream.lineage_markers import LineageMarker
 from zkboot.stream.point_in_time import LATEST
@@ -84,6 +93,45 @@ def test_a_leader_of_another_past_marks_the_fork_and_sends_nothing(tmp_path: Pat
     assert set(bucket.objects) - before == {MARKER_KEY}
 
 
+@pytest.mark.parametrize("streamed, logged", FORKS.values(), ids=FORKS)
+def test_the_marker_says_where_the_pasts_part(tmp_path: Path, streamed: History, logged: History) -> None:
+    leader = Member(tmp_path, stream_with(streamed), logged)
+    leader.ship()
+    fork_point = make_node_backups(leader.bucket, leader.settings).read_fork_point(OWN)
+    assert fork_point == (COMMON[-1].zxid, clock_jumps.read_time_ms(pack_transaction(COMMON[-1])[12:]) / 1000)
+
+
+def test_a_marker_of_an_earlier_release_leaves_the_beginning_of_the_loss_open() -> None:
+    fork_point = fork_markers.parse_fork_point(b"the leader lacks the transaction 0x200000003 of streams/c/1")
+    assert lost_periods.choose_last_kept(KeptTransaction(E2 + 9, 5.0), fork_point).made_at is None
+
+
+def stream_whose_beginning_has_expired() -> MemoryBucket:
+    bucket = MemoryBucket()
+    key = segments.build_segment_key(STREAMS_PREFIX, OWN, E3 + 100, E3 + 103, 9)
+    bucket.put(key, segments.encode_segment(map(pack_transaction, writes(E3 + 100, 3))))
+    return bucket
+
+
+@pytest.mark.parametrize("is_leader, listed_at, is_fork", [(True, 0.0, True), (True, 4e9, False), (False, 0.0, False)])
+def test_only_a_leaders_new_transaction_below_the_streams_end_proves_a_fork(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_leader: bool, listed_at: float, is_fork: bool
+) -> None:
+    """A transaction from before the listing may be one that a deposed leader commits late."""
+    monkeypatch.setattr(log_shipping, "time", SimpleNamespace(time=lambda: listed_at, monotonic=lambda: 1.0))
+    member = Member(tmp_path, stream_whose_beginning_has_expired(), COMMON + writes(E2, 9, LATER))
+    before = set(member.bucket.objects)
+    assert not any(member.ship(is_leader, zxid) for zxid in (E2, E2, E2, E2, E2 + 1, E2 + 2))
+    assert set(member.bucket.objects) - before == ({MARKER_KEY} if is_fork else set())
+
+
+def test_a_stale_member_uploads_again_when_it_has_caught_up(tmp_path: Path) -> None:
+    member = Member(tmp_path, stream_whose_beginning_has_expired(), COMMON)
+    assert not member.ship(is_leader=False)
+    member.replace_log(COMMON + writes(E3, 104))
+    assert member.ship(is_leader=False) and MARKER_KEY not in member.bucket.objects
+
+
 def test_the_marker_holds_for_members_whose_logs_prove_nothing(tmp_path: Path) -> None:
     bucket = stream_with(writes(E1, 9))
     bucket.put(MARKER_KEY, b"")
@@ -120,6 +168,23 @@ def test_a_shipper_that_has_kept_running_checks_again(tmp_path: Path) -> None:
     leader.shipper.forget_check()
     leader.replace_log(COMMON + writes(E2, 9, LATER))
     assert not leader.ship() and MARKER_KEY in leader.bucket.objects
+
+
+def test_the_loop_checks_again_after_its_server_was_away(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    leader = Member(tmp_path, MemoryBucket(), COMMON + writes(E2, 3))
+    status = log_shipping.VoterStatus(OWN, 1, E2 + 3, 0, 3, True)
+
+    def iter_statuses() -> Iterator[log_shipping.VoterStatus | None]:
+        yield from (status, None)
+        leader.replace_log(COMMON + writes(E2, 9, LATER))
+        yield status._replace(zxid=E2 + 9)
+
+    statuses, stops = iter_statuses(), iter((False, False, True))
+    monkeypatch.setattr(log_shipping, "query_voter_status", lambda settings: next(statuses))
+    monkeypatch.setattr(log_shipping, "wait_for_next_upload", lambda *_: next(stops))
+    settings = leader.settings._replace(node=leader.settings.node._replace(run_dir=str(tmp_path / "run")))
+    log_shipping.ship_until_stopped(settings, [RepositoryBucket(make_repository(leader.bucket))], print, Event())
+    assert MARKER_KEY in leader.bucket.objects
 
 
 def test_a_leader_is_checked_again_after_its_first_transaction(tmp_path: Path) -> None:

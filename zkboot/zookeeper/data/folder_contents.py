@@ -7,7 +7,7 @@ as damage.
 
 import operator
 import os
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from types import MappingProxyType
 from typing import NamedTuple
@@ -58,16 +58,25 @@ class DataFolderReader:
     """The reader of one server's snapshot folder and log folder.
 
     `verifier` caches the result for each snapshot. Logs are long, and grow while a server runs. So the reader continues each log
-    at the position that it reached before.
+    at the position that it reached before. `read_committed_zxids` returns transactions that the logs must not skip.
     """
 
-    def __init__(self, data_dir: str, log_dir: str, max_record_bytes: int, verifier: SnapshotVerifier | None = None) -> None:
+    def __init__(
+        self,
+        data_dir: str,
+        log_dir: str,
+        max_record_bytes: int,
+        verifier: SnapshotVerifier | None = None,
+        read_committed_zxids: Callable[[], Iterable[int]] = tuple,
+    ) -> None:
         self.snapshot_folder = f"{data_dir}/version-2"
         self.log_folder = f"{log_dir}/version-2"
         self.max_record_bytes = max_record_bytes
         self._verifier = verifier or SnapshotVerifier(max_record_bytes)
         self._verified_log_ranges: dict[str, VerifiedLogRange] = {}
-        self._damaged_snapshot_zxids: list[int] = []  # see `is_next_zxid`
+        self._read_committed_zxids = read_committed_zxids
+        self._damaged_snapshot_zxids: list[int] = []
+        self._known_zxids: list[int] = []  # see `is_next_zxid`
         self._cached_contents: tuple[object, FolderContents] | None = None
 
     def read_contents(self) -> FolderContents:
@@ -203,6 +212,7 @@ class DataFolderReader:
 
     def _verify_logs_from(self, zxid: int, logs: list[data_files.DataFile]) -> tuple[int, DamagedData | None]:
         """Return the last zxid that the logs reach from `zxid`, and the damage that stopped the reading, if any."""
+        self._known_zxids = [*self._damaged_snapshot_zxids, *self._read_committed_zxids()]
         for log in logs:
             if os.stat(log.path).st_size == 0 and log is not logs[-1]:
                 return zxid, DamagedData(f"{log.path}, offset 0: this log is empty, but there are later logs")
@@ -236,9 +246,7 @@ class DataFolderReader:
         with suppress(DamagedData), open(path, "rb") as file:
             for block in log_blocks.read_blocks(file, path, data_files.CHUNK_BYTES):
                 new_records = block.slice_by_zxid(after_zxid) if zxid == after_zxid else block
-                if new_records.transaction_count and not is_next_zxid(
-                    new_records.after_zxid + 1, zxid, self._damaged_snapshot_zxids
-                ):
+                if new_records.transaction_count and not is_next_zxid(new_records.after_zxid + 1, zxid, self._known_zxids):
                     break
                 if (
                     block.size_bytes > self.max_record_bytes
@@ -263,7 +271,7 @@ class DataFolderReader:
                 last_record = record
                 if record.zxid <= zxid:
                     continue
-                if zxid != EMPTY_DATABASE_ZXID and not is_next_zxid(record.zxid, zxid, self._damaged_snapshot_zxids):
+                if zxid != EMPTY_DATABASE_ZXID and not is_next_zxid(record.zxid, zxid, self._known_zxids):
                     location = f"{path}, offset {record.offset}"
                     raise DamagedData(f"{location}: transaction 0x{record.zxid:x} follows 0x{zxid:x}: those between are missing")
                 zxid = record.zxid
@@ -306,16 +314,17 @@ class DataFolderReader:
             raise DamagedData(f"{self.snapshot_folder}/{name}, offset 0: not a number: {text[:20]!r}") from None
 
 
-def is_next_zxid(zxid: int, previous_zxid: int, damaged_snapshot_zxids: Iterable[int]) -> bool:
+def is_next_zxid(zxid: int, previous_zxid: int, known_zxids: Iterable[int]) -> bool:
     """Whether `zxid` can directly follow `previous_zxid`: it is the next number, or the first zxid of a later epoch.
 
-    If the zxid of a damaged snapshot lies between the two, transactions are missing: a member that got a snapshot from its leader
-    has none of the snapshot's transactions in its own logs. A snapshot without a seal was never finished, so it is not in
-    `damaged_snapshot_zxids`.
+    If one of the `known_zxids` lies between the two, transactions are missing. The zxid of a damaged snapshot is known: a member
+    that got a snapshot from its leader has none of the snapshot's transactions in its own logs. A snapshot without a seal was
+    never finished, so it does not count.
     """
-    if any(previous_zxid < snapshot_zxid < zxid for snapshot_zxid in damaged_snapshot_zxids):
-        return False
-    return zxid == previous_zxid + 1 or (epoch_of(zxid) > epoch_of(previous_zxid) and counter_of(zxid) == 1)
+    if zxid == previous_zxid + 1:
+        return True
+    begins_epoch = epoch_of(zxid) > epoch_of(previous_zxid) and counter_of(zxid) == 1
+    return begins_epoch and not any(previous_zxid < known_zxid < zxid for known_zxid in known_zxids)
 
 
 def detect_missing_log_end(damaged_snapshot_zxids: list[int], last_zxid: int, log_folder: str) -> DamagedData | None:

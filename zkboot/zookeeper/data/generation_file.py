@@ -6,13 +6,15 @@ zkboot began to build a seed from the node's own data.
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from zkboot import files, versioned_json
 from zkboot.errors import UnknownFact
 from zkboot.model import ClusterIdentity, Configuration, Disk, DiskData, DiskState
 from zkboot.zookeeper.config import dynamic_config
-from zkboot.zookeeper.data.folder_contents import FolderContents
+
+if TYPE_CHECKING:  # the quick check of each minute reads the generation file, and must import nothing slow
+    from zkboot.zookeeper.data.folder_contents import FolderContents
 
 SCHEMA = 1
 GENERATION_FILE = "zkboot.json"
@@ -45,6 +47,7 @@ class GenerationFile(NamedTuple):
     fenced: bool = False  # the seed has passed the commit point
     over: bool = False  # a later generation has replaced this generation
     served_zxid: int = 0  # the server had served this transaction when its log was found deleted
+    noted_zxids: tuple[int, ...] = ()  # a served transaction of each of the last logs: see `served_transactions`
 
     @staticmethod
     def read(data_dir: str) -> "GenerationFile | None":
@@ -55,7 +58,9 @@ class GenerationFile(NamedTuple):
             identity = ClusterIdentity(fields["cluster_id"], fields["generation"])
             fenced = fields.get("fenced", False)
             over = fields.get("over", False)
-            return GenerationFile(identity, fields["server_id"], fields["seeded"], fenced, over, fields.get("served_zxid", 0))
+            served_zxid = fields.get("served_zxid", 0)
+            noted_zxids = tuple(map(int, fields.get("noted_zxids", ())))
+            return GenerationFile(identity, fields["server_id"], fields["seeded"], fenced, over, served_zxid, noted_zxids)
 
     def write(self, data_dir: str) -> None:
         fields = {
@@ -127,7 +132,7 @@ class SeedBuildJournal(NamedTuple):
     def is_build_finished(self, generation: GenerationFile | None) -> bool:
         return generation is not None and generation.identity == self.target
 
-    def disk_state_before_build(self, disk_contents: FolderContents) -> Disk:
+    def disk_state_before_build(self, disk_contents: "FolderContents") -> Disk:
         return Disk(
             state=DiskState.DAMAGED if disk_contents.damage else DiskState.DATA,
             why=disk_contents.damage,

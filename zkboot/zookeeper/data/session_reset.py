@@ -155,7 +155,7 @@ def write_reset_log(
             log_file.write(data_files.encode_record(TXN_HEADER_STRUCT.pack(session, 0, zxid, int(now * 1000), kind) + body))
     sessions = _format_count(len(state.sessions), "session")
     ephemerals = _format_count(len(state.ephemeral_owners), "ephemeral znode")
-    message = f"history may have gone back: ended {sessions} with {ephemerals}"
+    message = f"because writes may be missing, ended {sessions} with {ephemerals}"
     if skip_sequence_numbers:
         message += (
             f", and skipped at least {SEQUENCE_SKIP_PER_GENERATION:,} sequence numbers below "
