@@ -173,7 +173,7 @@ def test_the_last_log_of_an_earlier_epoch_is_deleted(region: Region) -> None:
         with without_health_probes(*zk.living):
             delete(log for machine in zk.living for log in list_logs(machine)[:-1])
             backup = follower.zkboot("backup")
-            assert backup.returncode and "is missing" in backup.stderr, backup
+            assert backup.returncode and "is missing" in backup.stdout, backup
         wait_for_log_line(follower, "its disk is damaged .* those between are missing", region)
         wait_until_repaired(zk)
         assert_all_goes_on(zk, ledger, 1)
