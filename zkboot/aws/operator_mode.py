@@ -5,7 +5,6 @@ That machine has no instance role, no settings file, and no next cycle that woul
 
 import json
 import os
-import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 
@@ -28,23 +27,35 @@ ADVICE_BY_ERROR_CODE = {
     "InvalidSignatureException": "check this machine's clock, and the secret key of your credentials",
     "SignatureDoesNotMatch": "check this machine's clock, and the secret key of your credentials",
 }
+ADMINISTRATOR_PAGE = "terraform/policies/README.md#tasks-for-an-administrator"
+POLICIES_PAGE = "docs/remote.md#who-may-do-what"
 
-# A context variable would not do, because all threads of a command must see the flag.
-_operator_mode_flag = threading.Event()
+# The policy of the running command, while there is one. A context variable would not do, because all threads must see it.
+_required_policies: list[str] = []
 
 
 @contextmanager
-def enter_operator_mode() -> Iterator[None]:
-    """Mark this process, for the duration of the block, as running with an operator's credentials."""
-    _operator_mode_flag.set()
+def enter_operator_mode(required_policy: str = "") -> Iterator[None]:
+    """Mark this process, for the duration of the block, as running with an operator's credentials.
+
+    `required_policy` names the module's IAM policy that the command needs, or is "" if the command needs an administrator.
+    """
+    _required_policies.append(required_policy)
     try:
         yield
     finally:
-        _operator_mode_flag.clear()
+        _required_policies.pop()
 
 
 def is_active() -> bool:
-    return _operator_mode_flag.is_set()
+    return bool(_required_policies)
+
+
+def describe_required_policy() -> str:
+    """Say which policy allows the running command."""
+    if policy := _required_policies[-1]:
+        return f"this command needs the module's policy `{policy}` ({POLICIES_PAGE})"
+    return f"this command needs an administrator ({ADMINISTRATOR_PAGE})"
 
 
 def mark_as_usage_error(error: UnknownFact) -> UnknownFact:

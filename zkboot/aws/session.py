@@ -197,9 +197,12 @@ def _build_error_with_advice(problem: str, error: Exception, action: str) -> Unk
             error_class(problem, f"AWS does not accept your credentials: {operator_mode.SIGN_IN_ADVICE}")
         )
     if code in ACCESS_DENIED_CODES or (get_http_status(error) == 403 and code != "InvalidObjectState"):
-        advice = "your credentials need this permission (docs/remote.md lists the policies)"
+        policy = operator_mode.describe_required_policy()
+        advice = f"your credentials need this permission: {policy}"
         if is_denied_by_kms(error):
-            advice = f"your credentials need this permission for the key, also in the key's policy. {DELETED_KEY_ADVICE}"
+            advice = (
+                f"your credentials need this permission for the key, also in the key's policy: {policy}. {DELETED_KEY_ADVICE}"
+            )
         return operator_mode.mark_as_usage_error(error_class(problem, advice))
     return error_class(problem, _advise_on_client_error(error, action, operator_mode.RETRY_ADVICE))
 

@@ -34,6 +34,7 @@ from zkboot.cli.command_hints import make_hint_rewriter
 from zkboot.cli.command_support import format_error_line
 from zkboot.cli.completion import render_completion_script
 from zkboot.cli.memory_limit import limit_memory
+from zkboot.cli.required_policy import find_required_policy
 from zkboot.errors import EXIT_DONE, EXIT_FAILED, EndedBySignal, UsageError, ZkbootError
 from zkboot.loop import cycle_log
 from zkboot.settings import redaction
@@ -193,7 +194,10 @@ def _dispatch_command(options: argparse.Namespace, argv: list[str]) -> int:
 
     from zkboot.aws import operator_mode
 
-    with operator_mode.enter_operator_mode(), make_hint_rewriter(options).rewriting_errors():
+    with (
+        operator_mode.enter_operator_mode(find_required_policy(definition, options)),
+        make_hint_rewriter(options).rewriting_errors(),
+    ):
         if on_member:
             from zkboot.cli import request_sender
 

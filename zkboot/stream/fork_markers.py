@@ -21,9 +21,10 @@ MARKER_NAME_PATTERN = re.compile(r"[0-9]{8}")
 UNKNOWN_FORK_POINT = KeptTransaction(1, None)  # before each real transaction; the zxid 0 stands for an empty tree
 FORK_PROBLEM = "the members have gone back to older data, as from snapshots of their volumes, and the bucket has another past"
 FORK_ADVICE = (
-    "choose one past, and terminate no instance until then: `zkboot reseed --replace-live` keeps the members' data, and loses"
-    " what was written between the snapshots and their return; `zkboot restore --replace-live` brings back the bucket's data,"
-    " and loses what was written since their return; see docs/volume-snapshots.md"
+    "first stop Kafka's brokers and Pulsar's bookies, if you have any. Then choose one past, and terminate no instance until"
+    " then: `zkboot reseed --replace-live` keeps the members' data, and loses what was written between the snapshots and their"
+    " return; `zkboot restore --replace-live` brings back the bucket's data, and loses what was written since their return."
+    " Both need the policy `rescuer`; see docs/volume-snapshots.md"
 )
 
 

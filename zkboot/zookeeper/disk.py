@@ -18,6 +18,7 @@ from zkboot import files
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.model import ClusterIdentity, Configuration, Disk, DiskData, DiskState, QuarantineEntry
 from zkboot.settings import sizing
+<<<<<<< ours
 from zkboot.zookeeper.config import dynamic_config, pending_config, zoo_cfg
 from zkboot.zookeeper.data import (
     folder_contents,
@@ -27,6 +28,10 @@ from zkboot.zookeeper.data import (
     startup_digest_check,
     ttl_znodes,
 )
+=======
+from zkboot.zookeeper.config import dynamic_config, pending_config, volumes, zoo_cfg
+from zkboot.zookeeper.data import folder_contents, node_state_file, session_reset, startup_digest_check, ttl_znodes
+>>>>>>> theirs
 from zkboot.zookeeper.data.folder_contents import ACCEPTED_EPOCH_FILE, CURRENT_EPOCH_FILE
 from zkboot.zookeeper.data.generation_file import GenerationFile, SeedBuildJournal
 from zkboot.zookeeper.data.quarantine import Quarantine
@@ -37,8 +42,6 @@ from zkboot.zxids import epoch_of
 
 if TYPE_CHECKING:
     from zkboot.settings.loading import Settings
-
-VOLUME_MARKER = ".zkboot-volume"
 
 
 class NodeDisk:
@@ -126,12 +129,7 @@ class NodeDisk:
 
     def _require_data_folders(self) -> None:
         node = self._settings.node
-        for volume, volume_kind in ((node.volume, "data"), (node.log_volume, "log")):
-            if volume and not files.exists(f"{volume}/{VOLUME_MARKER}"):
-                hint = "; journalctl -u zkboot-volume tells why" if node.service == "systemd" else ""
-                raise UnknownFact(
-                    f"{volume} is not mounted: {VOLUME_MARKER} is missing there", f"mount the {volume_kind} volume{hint}"
-                )
+        volumes.require_mounted_volumes(node)
         zoo_cfg.check_data_dirs_match_settings(node)
 
     # --- repairing, quarantining and building

@@ -86,7 +86,9 @@ def test_what_a_policy_allows(zk: Group, role: str, allowed: list[str], denied: 
             done(*line.split())
         assert run_zkboot_cli("clusters", cluster="").code == 0 and zk.region.gateway.refused == []
         for line in denied:
-            assert "your credentials need this permission" in run_zkboot_cli(*line.split()).err, line
+            policy = "rescuer" if line.startswith(("restore", "show", "history")) else "operator"
+            refusal = run_zkboot_cli(*line.split()).err
+            assert f"your credentials need this permission: this command needs the module's policy `{policy}`" in refusal, line
 
 
 def test_commands_work_while_a_zone_and_the_logs_are_away(zk: Group, agents: SsmAgents, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -1,5 +1,7 @@
 """A cause in `status` begins with what is wrong, and is short. The errors are zkboot's real ones."""
 
+from contextlib import nullcontext
+
 import pytest
 from botocore.exceptions import ClientError, ConnectTimeoutError
 
@@ -59,9 +61,9 @@ def test_an_explicit_deny_is_not_blamed_on_a_missing_permission(policy, action, 
     ],
     ids=["kms:Decrypt", "ciphertext", "not found"],
 )
-def test_the_advice_for_a_key_that_may_be_deleted_leads_to_its_page(code, message, is_operator, monkeypatch):
-    monkeypatch.setattr(operator_mode, "is_active", lambda: is_operator)
-    with pytest.raises(UnreadableObject) as failure, translate_aws_errors("s3:GetObject", "s3://bucket/key"):
+def test_the_advice_for_a_key_that_may_be_deleted_leads_to_its_page(code, message, is_operator):
+    mode = operator_mode.enter_operator_mode("rescuer") if is_operator else nullcontext()
+    with mode, pytest.raises(UnreadableObject) as failure, translate_aws_errors("s3:GetObject", "s3://bucket/key"):
         raise ClientError({"Error": {"Code": code, "Message": message}}, "")
     error = failure.value
     assert error.next_step.endswith("docs/troubleshooting.md#a-kms-key-is-disabled") and "s3:" not in error.next_step
