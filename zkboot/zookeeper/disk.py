@@ -18,8 +18,7 @@ from zkboot import files
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.model import ClusterIdentity, Configuration, Disk, DiskData, DiskState, QuarantineEntry
 from zkboot.settings import sizing
-<<<<<<< ours
-from zkboot.zookeeper.config import dynamic_config, pending_config, zoo_cfg
+from zkboot.zookeeper.config import dynamic_config, pending_config, volumes, zoo_cfg
 from zkboot.zookeeper.data import (
     folder_contents,
     node_state_file,
@@ -28,10 +27,6 @@ from zkboot.zookeeper.data import (
     startup_digest_check,
     ttl_znodes,
 )
-=======
-from zkboot.zookeeper.config import dynamic_config, pending_config, volumes, zoo_cfg
-from zkboot.zookeeper.data import folder_contents, node_state_file, session_reset, startup_digest_check, ttl_znodes
->>>>>>> theirs
 from zkboot.zookeeper.data.folder_contents import ACCEPTED_EPOCH_FILE, CURRENT_EPOCH_FILE
 from zkboot.zookeeper.data.generation_file import GenerationFile, SeedBuildJournal
 from zkboot.zookeeper.data.quarantine import Quarantine
