@@ -13,7 +13,7 @@ from typing import NamedTuple
 from zkboot.subtree.diff import PlannedChange, SubtreePlan
 from zkboot.subtree.known_znodes import KNOWN_ZNODES
 
-VERSION_WRITE_BUDGET = 3_000  # docs/measurements.md has what a `CuratorCache` feels of it
+VERSION_WRITE_BUDGET = 2_000  # docs/measurements.md has what a `CuratorCache` feels of it
 MAX_VERSION_WRITES = 1_000_000  # of one run, also with the known znodes and with --all-versions
 
 
