@@ -5,6 +5,7 @@ import json
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
+from typing import Any
 
 import pytest
 from kazoo.exceptions import NoAuthError
@@ -357,3 +358,34 @@ def test_a_transaction_that_the_bucket_does_not_have_yet_is_named() -> None:
     assert not point_in_time.describe_upload_lag_before(
         0x100000006, 0x100000005
     ) and not point_in_time.describe_upload_lag_before(None, 5)
+
+
+def test_znodes_of_the_past_are_read_in_few_requests_and_hide_no_newer_one(
+    server: Machine, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    newer = ["/read/0/new", "/read/0/new/deep", "/read/raced/new"]
+    with client(server) as app, living(server).open_session() as session:
+        with app.transaction() as creations:
+            for name in ("", "/raced", "/raced/again", *(f"/{number}{leaf}" for number in range(300) for leaf in ("", "/state"))):
+                creations.create(f"/read{name}")
+        past = live_znodes.read_live_subtree(session, "/read")
+        for path in "/read/raced/again", "/read/1":
+            app.delete(path, recursive=True)
+        for path in newer:
+            app.create(path)
+        app.set_acls("/read/2", [OWNER])
+        read_data = live_znodes.read_data
+
+        def read_and_create(*arguments: Any) -> Iterator[Any]:
+            for answer in read_data(*arguments):
+                if answer[0] == "/read/raced":
+                    app.create("/read/raced/again")
+                yield answer
+
+        with monkeypatch.context() as patches:
+            patches.setattr(live_znodes, "read_data", read_and_create)
+            first_request = session.client._connection._xid
+            live = live_znodes.read_live_subtree(session, "/read", (), past, reads_all_acls=False, max_znodes_per_read=200)
+            assert session.client._connection._xid - first_request < 30
+        assert live.keys() == past.keys() - {"/read/1", "/read/1/state"} | {*newer}
+        assert live["/read/2"].acl != ANYBODY == live["/read/3"].acl

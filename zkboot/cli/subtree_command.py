@@ -14,7 +14,7 @@ from zkboot.cli.command_support import (
     report_nothing_done_on_signal,
 )
 from zkboot.cli.typed_times import fix_restore_point
-from zkboot.errors import EXIT_DONE, UsageError, ZkbootError
+from zkboot.errors import EXIT_DONE, UnknownFact, UsageError, ZkbootError
 from zkboot.history import restore_point_parser
 from zkboot.settings.keys import Settings
 from zkboot.text import quote_for_shell
@@ -93,7 +93,9 @@ def _move_back_in_time(options: Namespace, settings: Settings, path: str) -> int
         world, repository = build_world(settings), open_backup_buckets(settings).primary
         ensemble = _open_ensemble(options, world, settings)
         read_past = planner.make_past_subtree_reader(world, repository, settings, options.before, path)
-        comparison = planner.compare_with_past(ensemble, read_past, path, options.delete_newer, options.reuse_numbers)
+        comparison = planner.compare_with_past(
+            ensemble, read_past, path, options.delete_newer, options.reuse_numbers, lambda: _suspects_acls(options, settings)
+        )
     _print_plan(options, comparison)
     if options.dry_run:
         return EXIT_DONE
@@ -108,6 +110,15 @@ def _move_back_in_time(options: Namespace, settings: Settings, path: str) -> int
     planner.require_lasting(comparison)
     log(subtree_output.describe_result(comparison))
     return EXIT_DONE
+
+
+def _suspects_acls(options: Namespace, settings: Settings) -> bool:
+    """A dry run is the manual's search for wrong ACLs, and a restore through a member that has lost ACLs is their repair."""
+    from zkboot.zookeeper.data import lost_acls
+
+    with suppress(UnknownFact):
+        return bool(options.dry_run or lost_acls.find_paths_with_lost_acls(settings))
+    return True
 
 
 def _undo(options: Namespace, settings: Settings, path: str, selection: "SessionSelection") -> int:

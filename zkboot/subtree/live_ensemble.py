@@ -14,6 +14,7 @@ from zkboot.zookeeper.protocol.client_session import Session
 
 MAX_TRANSACTION_BYTES = (1 << 20) - 1  # a longer transaction would make the clients wait, even if the servers accept it
 REQUEST_OVERHEAD_BYTES = 1024  # the room in a request for everything except its operations
+ANSWER_HEAP_SHARE = 0.125  # of the free heap; a server holds an answer about four times while it sends it
 
 
 class LiveEnsemble(NamedTuple):
@@ -24,6 +25,12 @@ class LiveEnsemble(NamedTuple):
     max_request_bytes: int = MAX_TRANSACTION_BYTES  # the servers' jute.maxbuffer
     capacity: ServerCapacity = ServerCapacity()
     accepts_all_versions: bool = False  # the operator's word that no client minds the writes for any number of versions
+
+    @property
+    def max_znodes_per_read(self) -> int:
+        """How many znodes of unknown size one request may read. Each may be as large as the servers accept."""
+        free_bytes = self.capacity.heap_bytes - self.capacity.tree_bytes
+        return max(1, int(free_bytes * ANSWER_HEAP_SHARE / self.max_request_bytes))
 
     @classmethod
     def from_settings(cls, world: World, settings: Settings) -> "LiveEnsemble":

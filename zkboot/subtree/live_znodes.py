@@ -5,9 +5,11 @@ module serializes these requests itself, as `MultiOperationRecord` and `MultiRes
 """
 
 import struct
-from collections import Counter, deque
-from collections.abc import Iterable, Iterator, Sequence
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import groupby
+from math import inf
+from types import MappingProxyType
 from typing import Any
 
 from kazoo import exceptions
@@ -69,48 +71,60 @@ class EphemeralParent(ZkbootError):
 ERROR_CLASSES = {exceptions.QuotaExceededError: OverQuota, exceptions.NoChildrenForEphemeralsError: EphemeralParent}
 
 
-def read_live_subtree(session: Session, root: str, excluded_paths: Sequence[str] = ()) -> dict[str, Znode]:
-    """Return the znode `root` and its descendants as they are now, without `excluded_paths`; {} if `root` does not exist."""
+def read_live_subtree(
+    session: Session,
+    root: str,
+    excluded_paths: Sequence[str] = (),
+    past: ZnodesByPath = MappingProxyType({}),
+    reads_all_acls: bool = True,
+    max_znodes_per_read: int = 1,
+) -> dict[str, Znode]:
+    """Return the znode `root` and its descendants as they are now, without `excluded_paths`; {} if `root` does not exist.
+
+    The znodes of the `past` are read by their names. Only a parent that has further children is asked for its list.
+    """
     znodes: dict[str, Znode] = {}
-    pending = deque([root])
-    while pending:
-        batch = [pending.popleft() for _ in range(min(ZNODES_PER_BATCH, len(pending)))]
-        session.reset_deadline()
-        client = session.client
-        requests = [
-            (path, client.get_async(path), client.get_acls_async(path), client.get_children_async(path)) for path in batch
-        ]
-        for path, *answers in requests:
-            try:
-                (data, stat), (acls, acl_stat), children = (await_read(session, path, answer) for answer in answers)
-            except exceptions.NoNodeError:  # a client has just deleted the znode
-                continue
-            znodes[path] = _make_znode(data, _from_kazoo_acls(acls), stat._replace(aversion=acl_stat.aversion))
-            pending += (name for child in children if (name := f"{path.rstrip('/')}/{child}") not in excluded_paths)
+    prefix = f"{root.rstrip('/')}/"
+    paths = [root, *(path for path in past if path.startswith(prefix) and path != root)]
+    while paths:
+        found, parents = read_named_znodes(session, paths, past, reads_all_acls, max_znodes_per_read)
+        # A child that was created after the read of its parent is missing in that parent's count, and so hides another child.
+        parents.update(
+            name
+            for path, znode in found.items()
+            if (parent := found.get(name := parent_path(path))) and znode.stat.czxid > parent.stat.pzxid
+        )
+        znodes |= found
+        paths = [path for path in _list_children(session, sorted(parents)) if path not in znodes and path not in excluded_paths]
     return znodes
 
 
-def read_named_znodes(session: Session, paths: Iterable[str], streamed: ZnodesByPath) -> tuple[dict[str, Znode], set[str]]:
+def read_named_znodes(
+    session: Session, paths: Iterable[str], known: ZnodesByPath, reads_all_acls: bool = False, max_znodes_per_read: float = inf
+) -> tuple[dict[str, Znode], set[str]]:
     """Return those of the `paths` that exist now, and the paths of those that have further children.
 
-    `paths` has the ancestors of each path too. Each znode's ACLs would need a request of their own. So they are taken from the
-    `streamed` znode, unless the live znode's stat shows that somebody has set them since.
+    Each znode's ACLs need a request of their own. So without `reads_all_acls` they are taken from the `known` znode, unless the
+    live znode's stat shows that somebody has set them since.
     """
     znodes: dict[str, Znode] = {}
     child_counts: Counter[str] = Counter()
-    for _, level in groupby(sorted(paths, key=_count_slashes), _count_slashes):
-        possible = (path for path in level if (parent := parent_path(path)) == "/" or parent in znodes)
+    missing_parents: set[str] = set()
+    for _, group in groupby(sorted(paths, key=_count_slashes), _count_slashes):
+        level = list(group)
+        possible = ((path, known.get(path)) for path in level if parent_path(path) not in missing_parents)
         without_acls = []
-        for path, data, stat in read_data(session, ((path, streamed.get(path)) for path in possible)):
-            known = streamed.get(path)
-            has_acls = known and (known.stat.czxid, known.stat.aversion) == (stat.czxid, stat.aversion)
-            znode = _make_znode(data, known.acl if known and has_acls else (), stat)
-            znodes[path] = known if known == znode else znode
+        for path, data, stat in read_data(session, possible, max_znodes_per_read):
+            former = known.get(path)
+            has_acls = former and not reads_all_acls and (former.stat.czxid, former.stat.aversion) == (stat.czxid, stat.aversion)
+            znode = _make_znode(data, former.acl if former and has_acls else (), stat)
+            znodes[path] = former if former == znode else znode
             if znode.acl in LOST_ACLS:
                 without_acls.append(path)
             if stat.numChildren:
                 child_counts[path] = stat.numChildren
         _add_acls(session, znodes, without_acls)
+        missing_parents = {path for path in level if path not in znodes}
     child_counts.subtract(parent_path(path) for path in znodes if path != "/")
     return znodes, {path for path, count in child_counts.items() if count > 0}
 
@@ -119,27 +133,42 @@ def _count_slashes(path: str) -> int:
     return path.count("/")
 
 
+def _list_children(session: Session, parents: Sequence[str]) -> Iterator[str]:
+    for parent, names in _read_each(session, parents, session.client.get_children_async):
+        yield from (f"{parent.rstrip('/')}/{name}" for name in names or ())
+
+
 def _add_acls(session: Session, znodes: dict[str, Znode], paths: Sequence[str]) -> None:
-    for start in range(0, len(paths), ZNODES_PER_BATCH):
-        session.reset_deadline()
-        for path, answer in [(path, session.client.get_acls_async(path)) for path in paths[start : start + ZNODES_PER_BATCH]]:
-            try:
-                acls, stat = await_read(session, path, answer)
-            except exceptions.NoNodeError:  # a client has just deleted the znode
-                del znodes[path]
-                continue
+    for path, answer in _read_each(session, paths, session.client.get_acls_async):
+        if answer is None:
+            del znodes[path]
+        else:
+            acls, stat = answer
             znode = znodes[path]
             znodes[path] = znode._replace(acl=_from_kazoo_acls(acls), stat=znode.stat._replace(aversion=stat.aversion))
 
 
-def read_data(session: Session, expected: Iterable[tuple[str, Znode | None]]) -> Iterator[tuple[str, bytes | None, ZnodeStat]]:
+def _read_each(session: Session, paths: Sequence[str], send: Callable[[str], Any]) -> Iterator[tuple[str, Any]]:
+    """Send a request for each path, and yield the path with its answer. That is None if a client has just deleted the znode."""
+    for start in range(0, len(paths), ZNODES_PER_BATCH):
+        session.reset_deadline()
+        for path, answer in [(path, send(path)) for path in paths[start : start + ZNODES_PER_BATCH]]:
+            try:
+                yield path, await_read(session, path, answer)
+            except exceptions.NoNodeError:
+                yield path, None
+
+
+def read_data(
+    session: Session, expected: Iterable[tuple[str, Znode | None]], max_znodes_per_read: float = inf
+) -> Iterator[tuple[str, bytes | None, ZnodeStat]]:
     """Yield the path, the data and the stat of each znode that exists. One request reads many, by their `expected` sizes."""
     batch: list[str] = []
     size = 0
     for path, znode in expected:
         batch.append(path)
         size += READ_OVERHEAD_BYTES + len(path.encode()) + (len(znode.data) if znode else 0)
-        if size >= MAX_READ_BYTES:
+        if size >= MAX_READ_BYTES or len(batch) >= max_znodes_per_read:
             yield from _read_batch(session, batch)
             batch, size = [], 0
     if batch:

@@ -31,6 +31,7 @@ from zkboot.world import World
 from zkboot.zookeeper.file_formats.znode_tree import parse_znode_path
 from zkboot.zookeeper.protocol.client_session import IDENTITY_ZNODE, Session
 
+MAX_ROUTINE_ACL_READS = 5_000  # about a second
 LOST_WRITES_WARNING = (
     "This takes back the writes of all clients in the subtree. For Kafka, Solr or ClickHouse that is a loss of writes, which"
     " needs repairs (docs/after-lost-writes.md). To take back only one session's changes, use its command from"
@@ -119,9 +120,17 @@ class SubtreeComparison(NamedTuple):
 
 
 def compare_with_past(
-    ensemble: LiveEnsemble, read_past: Callable[[str], PastSubtree], path: str, delete_newer: bool, reuse_numbers: bool = False
+    ensemble: LiveEnsemble,
+    read_past: Callable[[str], PastSubtree],
+    path: str,
+    delete_newer: bool,
+    reuse_numbers: bool = False,
+    suspects_acls: Callable[[], bool] = lambda: True,
 ) -> SubtreeComparison:
     """Compare the live subtree at `path` with its past, which `read_past` gives. Nothing is changed.
+
+    Damage can change a znode's ACLs without a trace in its stat (docs/damaged-acls.md), so each znode's ACLs are read. In a large
+    subtree that takes several times as long as all the rest, and is done only if `suspects_acls` says so.
 
     Raises CommandRefused if the znode did not exist at the restore point, or cannot be restored.
     """
@@ -139,9 +148,12 @@ def compare_with_past(
         raise CommandRefused(
             f"{path} did not exist {when}: nothing was done. {later}{format_history_command(path)} tells when it did"
         )
+    reads_all_acls = len(past_znodes_by_path) <= MAX_ROUTINE_ACL_READS or suspects_acls()
     with ensemble.open_session() as session:  # only now: reading the past can take minutes
         session.await_result(session.client.sync_async("/"))
-        current = live_znodes.read_live_subtree(session, path, PROTECTED_PATHS)
+        current = live_znodes.read_live_subtree(
+            session, path, PROTECTED_PATHS, past_znodes_by_path, reads_all_acls, ensemble.max_znodes_per_read
+        )
         above = [name for name in list_ancestors([path]) if is_in_any_subtree(name, [top])]
         ancestors = live_znodes.read_named_znodes(session, list_ancestors([path]) if above else (), {})[0]
     for name in filter(ancestors.__contains__, above):

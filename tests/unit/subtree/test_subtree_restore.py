@@ -2,18 +2,20 @@
 
 import json
 from collections.abc import Iterable
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import MagicMock
 
 import pytest
 from kazoo import exceptions
 from kazoo.protocol.states import ZnodeStat
 from kazoo.security import OPEN_ACL_UNSAFE, make_acl
 
-from zkboot.cli import subtree_output
-from zkboot.errors import StaleState, ZkbootError
+from zkboot.cli import subtree_command, subtree_output
+from zkboot.cli.parser import parse_command_line
+from zkboot.errors import StaleState, UnknownFact, ZkbootError
 from zkboot.operator.preconditions import CommandRefused
 from zkboot.settings.keys import Aws, Node, Settings, Zookeeper
 from zkboot.subtree import diff, live_znodes, planner, versions
@@ -22,6 +24,7 @@ from zkboot.subtree.live_ensemble import LiveEnsemble
 from zkboot.subtree.planner import PastSubtree, SubtreeComparison
 from zkboot.subtree.server_load import ServerCapacity, read_server_capacity
 from zkboot.subtree.writer import PlanWriter
+from zkboot.zookeeper.data import lost_acls
 from zkboot.zookeeper.data.acl_repair import LOST_ACL_PLACEHOLDER
 from zkboot.zookeeper.file_formats.transactions import CONTAINER_OWNER, CREATE, DELETE, INT, SET_DATA, TTL_OWNER_FLAG, Acl
 from zkboot.zookeeper.file_formats.znode_tree import OPEN_ACL, Znode, parent_path
@@ -55,6 +58,7 @@ class Client:
     def __init__(self, *paths: str, vanishing: Iterable[str] = (), refusals: Iterable[list[int]] = ()) -> None:
         self.paths, self.vanishing, self.refusals = paths, set(vanishing), iter(refusals)
         self.committed: list[bytes] = []
+        self.read_counts: list[int] = []
         self.acls: dict[str, list[Any]] = {}
 
     def answer(self, path: str, value: Any) -> Answer:
@@ -63,14 +67,19 @@ class Client:
     def sync_async(self, path: str) -> Answer:
         return Answer()
 
-    def get_async(self, path: str) -> Answer:
-        return self.answer(path, (b"", ZnodeStat(*[0] * 11)))
-
     def get_acls_async(self, path: str) -> Answer:
         return self.answer(path, (self.acls.get(path, OPEN_ACL_UNSAFE), ZnodeStat(*[0] * 11)))
 
     def get_children_async(self, path: str) -> Answer:
-        return self.answer(path, [child.rpartition("/")[2] for child in self.paths if parent_path(child) == path])
+        return self.answer(path, self.list_children(path))
+
+    def list_children(self, path: str) -> list[str]:
+        return [child.rpartition("/")[2] for child in self.paths if parent_path(child) == path]
+
+    def read(self, path: str) -> Any:
+        count = len(self.list_children(path))
+        stat = ZnodeStat(*[0] * 11)._replace(cversion=count, numChildren=count)
+        return (b"", stat) if path in self.paths and path not in self.vanishing else exceptions.NoNodeError.code
 
     def set_acls_async(self, path: str, acls: list[Any], version: int) -> Answer:
         self.acls[path] = acls
@@ -78,9 +87,8 @@ class Client:
 
     def _call(self, request: Any, answer: Answer) -> None:
         if isinstance(request, live_znodes.MultiReadRequest):
-            answer.value = [
-                (b"", ZnodeStat(*[0] * 11)) if path in self.paths else exceptions.NoNodeError.code for path in request.paths
-            ]
+            self.read_counts.append(len(request.paths))
+            answer.value = list(map(self.read, request.paths))
             return
         codes = next(self.refusals, [])
         results = b"".join(
@@ -173,6 +181,36 @@ def test_a_live_placeholder_gets_the_past_acl() -> None:
     client = Client("/a")
     client.acls["/a"] = [make_acl(*LOST_ACL_PLACEHOLDER[0][1:])]
     assert [change.past for change in compare(client, {"/a": EMPTY}).plan.acl_changes] == [OPEN_ACL]
+
+
+@pytest.mark.parametrize(
+    ("is_dry_run", "lost_paths", "is_found"),
+    [(False, [()], False), (True, [()], True), (False, [("/a",)], True), (False, UnknownFact("unreadable files"), True)],
+)
+def test_in_a_large_subtree_a_dry_run_or_a_member_with_lost_acls_finds_a_placeholder(
+    is_dry_run: bool, lost_paths: Any, is_found: bool, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    client = Client("/a")
+    client.acls["/a"] = [make_acl(*LOST_ACL_PLACEHOLDER[0][1:])]
+    living = LiveEnsemble(lambda: nullcontext(session_of(client, float("inf"))), 1 << 20)
+    monkeypatch.setattr(planner, "MAX_ROUTINE_ACL_READS", 0)
+    monkeypatch.setattr(planner, "make_past_subtree_reader", lambda *_: lambda top: PastSubtree({"/a": EMPTY}, 7, 0.0, "", ""))
+    monkeypatch.setattr(LiveEnsemble, "from_settings", lambda *_: living)
+    monkeypatch.setattr(lost_acls, "find_paths_with_lost_acls", MagicMock(side_effect=lost_paths))
+    for name in ("build_world", "open_backup_buckets"):
+        monkeypatch.setattr(subtree_command, name, MagicMock())
+    monkeypatch.setattr(subtree_command, "_confirm", MagicMock(side_effect=CommandRefused("not confirmed")))
+    options = parse_command_line(["restore", "--path", "/a", "--before", "0x8", *["--dry-run"] * is_dry_run])
+    with suppress(CommandRefused):
+        subtree_command.restore_subtree(options, Settings("orders", Aws("bucket")))
+    assert ("change the ACLs of /a" in capsys.readouterr().out) == is_found
+
+
+def test_no_read_of_znodes_that_may_have_grown_can_fill_the_heap() -> None:
+    paths = ["/a", *(f"/a/{number}" for number in range(100))]
+    client = Client(*paths)
+    compare(client, dict.fromkeys(paths[:50], EMPTY), heap_bytes=256 << 20, tree_bytes=128 << 20)
+    assert sum(client.read_counts) == len(paths) and 1 < max(client.read_counts) <= 128 / 4
 
 
 def test_a_member_that_has_lost_an_acl_writes_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
