@@ -12,11 +12,11 @@ from zkboot.backup.repository import IMPORT_MODE
 from zkboot.cli import history_rows
 from zkboot.cli.command_hints import NO_REWRITING, HintRewriter
 from zkboot.cli.history_rows import shorten_name
-from zkboot.history.reader import ZnodeHistory
 from zkboot.history.session_selection import format_session_id
 from zkboot.history.stream_coverage import StreamGap
 from zkboot.history.tree_usage import UsageReport
 from zkboot.history.znode_events import ZnodeEvent
+from zkboot.history.znode_history import ZnodeHistory
 from zkboot.stream.point_in_time import RestoreChain, describe_gap
 from zkboot.text import escape_unprintable, format_duration, format_size, format_table, format_time_with_ms, quote_for_shell
 from zkboot.zookeeper.file_formats.znode_tree import Znode

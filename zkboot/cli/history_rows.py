@@ -8,10 +8,10 @@ from collections.abc import Iterator
 
 from zkboot.cli.command_hints import HintRewriter
 from zkboot.history.printed_commands import format_restore_command
-from zkboot.history.reader import ZnodeHistory
 from zkboot.history.rows import Row, ZnodeVersion
 from zkboot.history.session_runs import REPLACED, TRANSIENT
 from zkboot.history.session_selection import format_session_id
+from zkboot.history.znode_history import ZnodeHistory
 from zkboot.history.znode_paths import PROTECTED_PATHS, is_in_any_subtree
 from zkboot.subtree.known_znodes import find_reason_to_keep
 from zkboot.text import escape_unprintable, format_duration, format_time_with_ms, quote_for_shell

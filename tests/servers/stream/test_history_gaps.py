@@ -13,6 +13,7 @@ from zkboot.backup.manifest import Manifest
 from zkboot.cli import history_output
 from zkboot.errors import EXIT_DONE, EXIT_FAILED, EXIT_WAITING
 from zkboot.history import reader, restore_point_parser
+from zkboot.history.znode_history import ZnodeHistory
 from zkboot.stream import point_in_time
 from zkboot.zookeeper.file_formats import data_files
 
@@ -28,7 +29,7 @@ class Past(NamedTuple):
 
     def read(
         self, path: str, streamed: Sequence[tuple[int, int]], since: point_in_time.RestorePoint = point_in_time.LATEST
-    ) -> reader.ZnodeHistory:
+    ) -> ZnodeHistory:
         """The history of a path, if the stream has only the transactions after and up to these zxids."""
         self.bucket.delete_all([key for key in self.bucket.objects if key.startswith(STREAMS_PREFIX)])
         for after, last in streamed:
@@ -61,7 +62,7 @@ def story(tmp_path_factory: pytest.TempPathFactory) -> Past:
         return Past(bucket, first, second, read_log_entries(machine.data), zxids)
 
 
-def kinds(told: reader.ZnodeHistory) -> list[str]:
+def kinds(told: ZnodeHistory) -> list[str]:
     return [event.action for event in told.events]
 
 

@@ -6,7 +6,8 @@ from types import SimpleNamespace
 from typing import Any
 
 from zkboot.cli import history_output
-from zkboot.history.reader import ZnodeEvent, ZnodeHistory
+from zkboot.history.znode_events import ZnodeEvent
+from zkboot.history.znode_history import ZnodeHistory
 from zkboot.zookeeper.file_formats.transactions import Acl
 from zkboot.zookeeper.file_formats.znode_tree import Stat, Znode
 

@@ -15,10 +15,11 @@ from tests.lab.zk_data import write_snapshot
 from tests.unit import jute
 from tests.unit.jute import Transaction, close_session, create, delete, open_session
 from zkboot.cli.history_output import format_history, format_history_json
-from zkboot.history.reader import ZnodeHistory, read_znode_history
+from zkboot.history.reader import read_znode_history
 from zkboot.history.session_runs import cut_into_runs
 from zkboot.history.session_selection import parse_selection
 from zkboot.history.znode_events import ZnodeEvent
+from zkboot.history.znode_history import ZnodeHistory
 from zkboot.stream import search, segments
 from zkboot.stream.point_in_time import LATEST, RestorePoint
 from zkboot.stream.replay import Stream

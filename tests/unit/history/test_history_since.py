@@ -12,7 +12,8 @@ from tests.lab.zk_data import write_snapshot
 from tests.unit import jute
 from tests.unit.jute import Transaction, create, delete, set_data
 from zkboot.cli.history_output import format_history
-from zkboot.history.reader import ZnodeHistory, read_znode_history
+from zkboot.history.reader import read_znode_history
+from zkboot.history.znode_history import ZnodeHistory
 from zkboot.stream import segments
 from zkboot.stream.point_in_time import RestorePoint
 
