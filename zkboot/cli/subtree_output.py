@@ -8,7 +8,7 @@ from zkboot.subtree.conflicts import describe_later_writers, format_wider_undo
 from zkboot.subtree.diff import SubtreePlan
 from zkboot.subtree.planner import SubtreeComparison, advise_on_kind, describe_restore_point
 from zkboot.subtree.versions import VERSION_WRITE_BUDGET
-from zkboot.text import escape_unprintable, format_time
+from zkboot.text import escape_unprintable, format_time, quote_for_shell
 from zkboot.zookeeper.file_formats.znode_tree import Znode
 
 MAX_LINES_PER_LIST = 20  # --json prints all lines
@@ -25,15 +25,17 @@ def format_comparison(comparison: SubtreeComparison) -> str:
     """Return the planned changes as lists for the operator. Long lists are shortened."""
     plan = comparison.plan
     lists = {
-        "create": [f"{change.path} ({format_data_size(change.past)})" for change in plan.creations],
+        "create": [f"{change.path} ({_describe_data(change.past)})" for change in plan.creations],
         "change": [
-            f"{change.path} ({format_data_size(change.current)} now, {format_data_size(change.past)} then)"
-            for change in plan.data_changes
+            f"{path} (replaces the {_describe_data(now)} written at {format_time(now.stat.mtime / 1000)}"
+            f" with the former {_describe_data(past)})"
+            for path, past, now in plan.data_changes
+            if now
         ],
         "change the ACLs of": [acls.path for acls in plan.acl_changes],
         "delete": [change.path for change in plan.deletions],
-        "count on": [
-            f"{counter.path} from {counter.current} to {counter.past}, for new sequential znodes"
+        "raise the sequence counter of": [
+            f"{counter.path} (so that a new sequential child gets the number {counter.past} instead of {counter.current})"
             for counter in plan.counter_advances
         ],
         "keep": list(plan.kept_paths),
@@ -49,6 +51,9 @@ def format_comparison(comparison: SubtreeComparison) -> str:
     }
     lines = [f"{comparison.path} {_describe_target(comparison)}, compared with now:"]
     lines += format_lists(lists)
+    if plan.data_changes:  # the data itself may be secret, and Systems Manager stores this output
+        command = f"zkboot show {quote_for_shell(plan.data_changes[0].path)} --before {comparison.past.last_zxid + 1:#x}"
+        lines.append(f"To read a znode's data at the restore point, run for example `{command}`.")
     counts = (
         f"{len(plan.creations)} to create, {len(plan.data_changes) + len(plan.acl_changes)} to change, "
         f"{len(plan.deletions)} to delete"
@@ -118,8 +123,9 @@ def describe_side_effects(plan: SubtreePlan) -> Iterator[str]:
         yield f"{plan.version_write_count:,} of these writes give the created znodes their former versions."
     if plan.counter_advances:
         yield (
-            f"{2 * plan.counter_increment_count:,} of these writes raise counters, and each fires the watches on that parent's"
-            " children. --reuse-numbers leaves them out, but sequence numbers then repeat."
+            f"{2 * plan.counter_increment_count:,} of these writes raise sequence counters, by creating and deleting a"
+            " child. Each fires the watches on that parent's children. --reuse-numbers leaves them out, but sequence numbers then"
+            " repeat."
         )
 
 
@@ -178,5 +184,7 @@ def _describe_target(comparison: SubtreeComparison) -> str:
     return f"without the changes of {selection.describe()} after {past.last_zxid:#x}{until}{warning}"
 
 
-def format_data_size(znode: Znode | None) -> str:
-    return "null" if znode is None or znode.data_is_null else f"{len(znode.data)} bytes"
+def _describe_data(znode: Znode | None) -> str:
+    if znode is None or znode.data_is_null:
+        return "null data"
+    return "1 byte" if len(znode.data) == 1 else f"{len(znode.data):,} bytes"

@@ -349,3 +349,12 @@ def test_even_all_versions_have_limits_in_which_kafka_comes_first(monkeypatch: p
     assert "cannot restore the version of /a/large (it had version 20,000" in listed and "55,005 of these writes" in listed
     assert "CuratorCache" in listed and "--all-versions" not in listed
     assert "is back" not in subtree_output.describe_result(comparison)
+
+
+def test_the_list_says_what_a_change_replaces_and_how_to_read_the_data_but_shows_none() -> None:
+    listed = subtree_output.format_comparison(
+        compare(Client("/a"), {"/a": with_stat(children_ever_created=2)._replace(data=b"s3cret")})
+    )
+    assert "change /a (replaces the 0 bytes written at 1970-01-01T00:00:00Z with the former 6 bytes)" in listed
+    assert "`zkboot show /a --before 0x8`" in listed and "s3cret" not in listed
+    assert "raise the sequence counter of /a (so that a new sequential child gets the number 2 instead of 0)" in listed
