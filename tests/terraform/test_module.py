@@ -51,6 +51,16 @@ def test_the_example_is_valid_and_plans(stack: Stack, example: str) -> None:
     passes_its_tests(stack, folder)
 
 
+@pytest.mark.slow
+def test_a_destroy_of_the_new_vpc_keeps_the_route_to_s3_until_the_members_have_ended(stack: Stack) -> None:
+    assert stack.init("examples/new-vpc").returncode == 0
+    edges = re.findall(r'"([^"]+)" -> "([^"]+)"', stack.run("graph", folder="examples/new-vpc").stdout)
+    destroyed_later = {"module.zookeeper.aws_autoscaling_group.this"}
+    while more := {needed for resource, needed in edges if resource in destroyed_later} - destroyed_later:
+        destroyed_later |= more
+    assert {"aws_route_table_association.this", "module.zookeeper.aws_vpc_endpoint.s3"} <= destroyed_later
+
+
 def test_the_module_for_copies(stack: Stack) -> None:
     assert stack.init("copy").returncode == 0
     passes_its_tests(stack, "copy")
