@@ -72,6 +72,11 @@ groups:
         annotations:
           summary: "{{ $labels.cluster }} may have lost acknowledged writes: type zkboot status"
           runbook: docs/alarms.md#new-generation
+      - alert: two-pasts
+        expr: max by (cluster) (zkboot_two_pasts) > 0
+        annotations:
+          summary: "{{ $labels.cluster }} serves older data than its bucket has: stop Kafka, then type zkboot status"
+          runbook: docs/alarms.md#two-pasts
       - alert: impaired
         expr: zkboot_impaired > 0
         for: 2m

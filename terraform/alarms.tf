@@ -177,6 +177,15 @@ locals {
         missing    = "notBreaching"
         meaning    = "A voter has not sent its transactions to the bucket for 10 minutes, so the bucket may lack more than the last 4 seconds. First run `zkboot logs --unit zkboot-stream --cluster ${var.cluster}`, which says why. See docs/alarms.md#stream-stalled"
       }
+      two-pasts = {
+        metric     = "TwoPasts"
+        statistic  = "Maximum"
+        comparison = "GreaterThanThreshold"
+        threshold  = 0
+        minutes    = 1
+        missing    = "notBreaching"
+        meaning    = "The members serve older data than the bucket has, as after their volumes came back from snapshots, and no write reaches the bucket. First stop Kafka's brokers and Pulsar's bookies, if you have any. Then run `zkboot status --cluster ${var.cluster}`, which offers one command for each past. Terminate no instance before you have chosen. See docs/alarms.md#two-pasts"
+      }
       stream-interrupted = {
         metric     = "StreamAge"
         statistic  = "Minimum"

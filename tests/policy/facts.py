@@ -369,6 +369,12 @@ class Facts:
             for few in combinations(sorted(new), len(new) // 2 + 1)
         )
 
+    def is_off(self, server: Server) -> bool:
+        """Return whether the server does not serve in the quorum, and EC2 calls its instance stopped."""
+        assert self.quorum is not None and self.group is not None
+        instance = self.group.instances.get(self.holder(server) or "")
+        return instance is not None and instance.state == "stopped" and server.id not in self.quorum.serving
+
     def server_going(self, server: Server) -> bool:
         return self.going(self.holder(server)) or (self.canary_is_unwanted and self.holder(server) == self.me)
 

@@ -487,6 +487,13 @@ HAND_MADE: tuple[Mutant, ...] = (
         lambda w, text: make_decision(Action.JOIN, text),
     ),
     helper("a server with a damaged disk counts as healthy", "rejoin_for_damaged_disk", member.decide_routine_duty),
+    helper("a server with an unknown disk counts as healthy", "wait_if_disk_is_unknown", lambda w: None),
+    helper("a stopped voter keeps its vote beside a spare", "find_stopped_voter", lambda w: None),
+    helper(
+        "any silent voter gives its vote to a spare",
+        "find_stopped_voter",
+        lambda w: next((v for v in w.quorum.configuration.voters if v not in w.serving_voters), None),
+    ),
     helper("created with one voter", "mark_created_once_majority_serves", created_with_one),
     helper("a silent voter keeps its vote until it is terminated", "should_remove_voters", only_if_terminated),
     helper("any voter may become a spare", "choose_voter_to_demote", any_voter_steps_back),

@@ -130,6 +130,8 @@ def a_serving_member_is_healthy_or_at_work(f: Facts, d: Decision) -> bool:
         return True
     if f.serves_from_memory and d.action in (Action.WAIT, Action.LEAVE):
         return True
+    if f.disk.state is DiskState.UNKNOWN and d.action is Action.WAIT:
+        return True
     if f.group is not None and f.may_stop_voting and d.action is Action.LEAVE:
         return True
     if d.action is Action.WAIT:
@@ -189,14 +191,14 @@ def leads_in_peace(f: Facts) -> bool:
 def the_leader_mends_what_it_can(f: Facts, d: Decision) -> bool:
     """The leader changes the members until nothing is left to do.
 
-    It replaces dead voters with spares, promotes observers below the target, makes voters observers above it, and removes dead
-    members.
+    It replaces dead and stopped voters with spares, promotes observers below the target, makes voters observers above it, and
+    removes dead members.
     """
     if not leads_in_peace(f):
         return True
     assert f.quorum is not None
     voters, living = f.quorum.configuration.voters, len(f.quorum.configuration.voters) - len(f.terminated_voters)
-    replace = bool(f.terminated_voters and f.spares)
+    replace = bool(f.spares) and (bool(f.terminated_voters) or any(map(f.is_off, voters)))
     raised = tolerance(f.serving_voters, living) > tolerance(f.serving_voters, len(voters)) if f.terminated_voters else False
     remove = bool(f.terminated_voters) and (raised or len(voters) > f.target)
     promote = len(f.staying) < f.target and bool(f.spares)

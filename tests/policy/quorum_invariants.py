@@ -192,8 +192,9 @@ def only_the_leader_changes_others(f: Facts, d: Decision) -> bool:
 
 @invariant(Action.RECONFIGURE)
 def a_serving_voter_steps_back_only_when_all_serve(f: Facts, d: Decision) -> bool:
-    """A voter becomes an observer only if there are more voters than the target, or if it is silent and terminating.
+    """A voter becomes an observer only for a reason.
 
+    Either there are more voters than the target, or it is silent and terminating, or it is stopped and a spare takes its vote.
     A serving voter does so only if every voter serves, and the leader never does.
     """
     assert f.quorum is not None
@@ -203,7 +204,8 @@ def a_serving_voter_steps_back_only_when_all_serve(f: Facts, d: Decision) -> boo
         return True
     all_serve = f.serving_voters == len(voters)
     above = len(voters) > f.target or all(f.server_going(s) and s.id not in f.quorum.serving for s in back)
-    return above and all(s.id != f.quorum.leader and (all_serve or s.id not in f.quorum.serving) for s in back)
+    is_swap = all(map(f.is_off, back)) and len(voters_of(f.after(change_of(d)))) == len(voters)
+    return (above or is_swap) and all(s.id != f.quorum.leader and (all_serve or s.id not in f.quorum.serving) for s in back)
 
 
 @invariant(Action.RECONFIGURE)
@@ -318,6 +320,12 @@ def created_is_a_majority_of_the_target(f: Facts, d: Decision) -> bool:
 def healthy_is_a_member_that_serves(f: Facts, d: Decision) -> bool:
     """Only a member of the serving configuration is healthy. Its own server must serve, and the generation must be proved."""
     return f.quorum is not None and f.member is not None and f.serving and f.quorum.proved
+
+
+@invariant(Action.HEALTHY)
+def healthy_has_a_known_disk(f: Facts, d: Decision) -> bool:
+    """A member whose disk is unknown is not healthy."""
+    return f.disk.state is not DiskState.UNKNOWN
 
 
 @invariant(Action.HEALTHY)

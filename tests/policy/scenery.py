@@ -568,12 +568,14 @@ def serving_voters(s: Among) -> tuple[int, int]:
     """Return (serving voters, all voters)."""
     mine = s.place == "voter"
     other_id = s.place.startswith("outside, my")
-    serving = sum(kind in ("serves", "terminating") for kind in s.voters) + (mine and s.server in ("leads", "follows"))
+    serving = sum(kind in SERVING_VOTER_KINDS for kind in s.voters) + (mine and s.server in ("leads", "follows"))
     return serving, len(s.voters) + mine + other_id
 
 
 LIFE = {"serves": "runs", "spare": "runs", "silent": "runs", "dead": "terminated", "terminating": "being terminated"}
 LIFE["given up"] = "being terminated"  # and silent
+LIFE["stopped"] = LIFE["just started"] = "stopped"  # the second one serves, although EC2 still calls it stopped
+SERVING_VOTER_KINDS = ("serves", "terminating", "just started")
 
 
 def observe_among(s: Among) -> Observation:
@@ -586,7 +588,7 @@ def observe_among(s: Among) -> Observation:
         "outside, my id at another address": (Server(1, address(99)),),
     }[s.place]
     servers = (*mine, *(server(i) for i, _ in voters), *(server(i, Role.OBSERVER) for i, _ in observers))
-    serving = {i for i, kind in voters + observers if kind in ("serves", "spare", "terminating")}
+    serving = {i for i, kind in voters + observers if kind in (*SERVING_VOTER_KINDS, "spare")}
     here = next((x.id for x in mine if x.address == ME.address), None)
     if here is not None and s.server in ("leads", "follows", *ANOTHERS):
         serving.add(here)

@@ -86,7 +86,9 @@ RULES_AMONG: tuple[Rule, ...] = (
     Rule(
         "a server that serves in the configuration could read its disk's files when it started",
         lambda s: (
-            s.server in ("leads", "follows") and s.place in ("voter", "observer") and s.disk not in ("data", BEFORE, "damaged")
+            s.server in ("leads", "follows")
+            and s.place in ("voter", "observer")
+            and s.disk not in ("data", BEFORE, "damaged", "unknown")
         ),
     ),
     Rule("a generation whose seed did not start has no quorum", lambda s: "not started" in s.record),
@@ -471,7 +473,7 @@ def sizes(kinds: tuple[str, ...], most: int) -> list[tuple[str, ...]]:
 
 
 def among_ailing(record: str) -> Iterator[Among]:
-    """Yield servers that stay down, servers with a bad pulse, and voters that Auto Scaling has given up."""
+    """Yield servers that stay down, servers with a bad pulse, voters that Auto Scaling has given up, and stopped voters."""
     for ailing, replaced, other, lifecycle in product(
         ("long", "short"), ("never", "lately", "long ago"), ("serves", "silent", "terminating"), ("InService", "Pending:Wait")
     ):
@@ -489,6 +491,17 @@ def among_ailing(record: str) -> Iterator[Among]:
         if "given up" in silent and len(silent) <= serving <= 4 - len(silent):
             mixed = (*["serves"] * serving, *silent)
             yield Among(record=record, server="leads", voters=mixed, observers=observers, desired=desired)
+    for serving, stopped, further, observers, desired, server in product(
+        (1, 2, 3),
+        ("stopped", "just started"),
+        sizes(("stopped", "silent", "dead", "given up"), 1),
+        ((), ("spare",), ("silent",), ("stopped",), ("spare", "spare")),
+        (1, 2, 3, 5),
+        ("leads", "follows"),
+    ):
+        mixed = (*["serves"] * serving, stopped, *further)
+        if len(mixed) <= 4:
+            yield Among(record=record, server=server, voters=mixed, observers=observers, desired=desired)
 
 
 def among_restarting(record: str) -> Iterator[Among]:

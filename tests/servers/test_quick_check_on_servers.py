@@ -271,6 +271,7 @@ def test_its_figures_are_one_line_to_the_journal_and_as_light(node: Node, tmp_pa
         "SlowFailover": 0,
         "AuthProblem": 0,
         "LostAcls": 0,
+        "TwoPasts": 0,
         "Role": "participant",
         "Znodes": second["Znodes"],
         "ZxidLag": 0,

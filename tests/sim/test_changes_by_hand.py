@@ -72,6 +72,30 @@ def test_a_member_that_was_detached_can_be_ended(directed: Director) -> None:
     directed.assert_recovers()
 
 
+@pytest.mark.parametrize("which", (0, 2), ids=["a follower", "the leader"])
+def test_a_spare_takes_the_vote_of_a_member_that_was_detached_and_stopped(directed: Director, which: int) -> None:
+    def list_voters() -> set[str]:
+        leader = directed.sim.leader()
+        return {voter.address for voter in leader.committed.voters} if leader else set()
+
+    sim, nodes = directed.sim, leader_last(directed.grow(3), directed)
+    stopped, lost, survivor = nodes[which], nodes[1], nodes[2 - which]
+    stopped.machine.lifecycle = ""
+    spare = directed.launch_another(3)
+    directed.wait(lambda: spare.files.committed and spare.files.committed.observers, "the replacement is a spare")
+    stopped.machine.state = "stopped"
+    sim.power_off(stopped)
+    directed.wait(lambda: list_voters() == {lost.address, survivor.address, spare.address}, "the spare has the vote")
+    sim.power_off(lost)
+    directed.run(20)
+    assert directed.record().generation == 1 and directed.serves(survivor, spare), "\n".join(sim.story[-40:])
+    stopped.machine.state = "running"
+    for node in (lost, stopped):
+        sim.boot(node)
+    directed.wait(lambda: all(directed.follows(node) or directed.leads(node) for node in nodes), "the stopped member is back")
+    assert len(list_voters()) == 3 and not stopped.files.archives
+
+
 def binding(sim: Simulation) -> None:
     """Let a server exit if its own line in the configuration has another machine's address."""
     start = sim.ensemble.start

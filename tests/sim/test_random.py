@@ -24,6 +24,10 @@ def test_a_halt_names_another_backup_after_the_first_has_turned_out_damaged(seed
     assert not schedule.run(seed).found
 
 
+def test_status_does_not_say_down_of_a_member_that_serves_with_a_damaged_disk() -> None:
+    assert not schedule.run(34353).found
+
+
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("seeds", SCHEDULES, ids=["the first", "the others"])
 def test_random_schedules_end_well(seeds: range) -> None:

@@ -96,7 +96,9 @@ def backups(options: Namespace) -> int:
     if listing.selected_cluster_id or len(listing.writer_cluster_ids) < 2:
         listing = listing._replace(
             stream_coverage=read_or_unknown(
-                lambda: stream_continuity.find_extent_after_newest_backup(repository, listing.backups_with_all_writes)
+                lambda: stream_continuity.find_extent_after_newest_backup(
+                    repository, listing.backups_with_all_writes, may_lack_read_access=True
+                )
             )
         )
     if not listing.rows and repository.read_only and not options.of and not options.json:

@@ -20,8 +20,8 @@ from zkboot.loop.pause import Pause
 from zkboot.loop.port_checks import add_voter_reports
 from zkboot.loop.server_health import try_health_probe
 from zkboot.loop.unknown_facts import read_or_unknown
-from zkboot.model import ClusterRecord, Mode, ProbeResult, Quorum, Server, Unknown
-from zkboot.monitoring.notices import DEGRADING_NOTICES, read_notices
+from zkboot.model import ClusterRecord, DiskState, Mode, ProbeResult, Quorum, Server, Unknown
+from zkboot.monitoring.notices import DEGRADING_NOTICES, collect_notices
 from zkboot.policy import connectivity
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.settings.keys import Settings
@@ -130,7 +130,8 @@ class Status(NamedTuple):
         view = ClusterView(self.cycle.observation) if self.cycle.observation else None
         if view and view.quorum and view.group and self.cycle.exit_code != EXIT_HALTED:
             wanted = max(len(view.quorum.configuration.servers), view.group.desired)
-            has_fault = connectivity.find_broken_links(view) or self.reports_failure or self.has_degrading_notice
+            has_local_fault = self.has_degrading_notice or view.observation.disk.state in (DiskState.UNKNOWN, DiskState.DAMAGED)
+            has_fault = connectivity.find_broken_links(view) or self.reports_failure or has_local_fault
             return EXIT_DONE if len(view.quorum.serving) >= wanted and not has_fault else EXIT_WAITING
         return max(self.cycle.exit_code, EXIT_WAITING)
 
@@ -160,7 +161,7 @@ def gather_status(world: World, settings: Settings, store: ObjectStore) -> Statu
         backup = age_file.read_newest_backup(settings.node.state_dir)
         silence_failure = tcp_timeouts.read_last_failure(settings)
         auth_problem = find_auth_problem(settings)
-        notices = read_notices(settings)
+        notices = collect_notices(settings, {})
     if observation and observation.me.instance_id in ClusterView(observation).instances_due_for_restart:
         auth_problem = auth_problem.removesuffix(RESTART_ADVICE)
     levels = {server.id: claims[server.id].tls for server in servers if server.id in claims}

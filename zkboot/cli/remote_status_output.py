@@ -103,7 +103,10 @@ def _describe_server_for_people(member: GroupInstance) -> str | None:
 
 def _explain_health(facts: ClusterFacts, health: Health, tolerance: int | None) -> str:
     """Return the end of the last line, which follows the health."""
-    serving = f"{sum(member.serves for member in facts.members)} of {facts.desired} instances are known to serve"
+    count = sum(member.serves for member in facts.members)
+    serving = f"{count} of {facts.desired} instances are known to serve"
+    if count > facts.desired:  # Auto Scaling launches a replacement before it terminates a member
+        serving = f"{count} of {len(facts.members)} instances are known to serve, and the desired capacity is {facts.desired}"
     parts = [serving] if tolerance is None else [serving, f"{tolerance} more may fail"]
     if health is Health.UNKNOWN and outage.is_in_outage(facts):
         parts = ["the quorum may be lost", serving]

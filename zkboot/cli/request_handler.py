@@ -136,7 +136,7 @@ def _execute_and_fit_output(options: Namespace, request: Request, settings: Sett
     """Return a result that Run Command carries. The JSON of a command that must not be repeated is kept whole in a file."""
     whole = _execute_command(options)
     result = whole._replace(output=long_output.truncate_output(whole.output, options.json))
-    if not long_output.hides_incomplete_json(result):
+    if not long_output.has_incomplete_json(result):
         return result
     instance = (node_state_file.read_node_state(settings.node).get("me") or ["INSTANCE"])[0]
     if not long_output.may_have_changed_something(result, request, read_only):

@@ -18,7 +18,7 @@ from zkboot.errors import EXIT_DONE, EndedBySignal, UnknownFact, UsageError, Zkb
 from zkboot.loop import cycle_log
 from zkboot.record import store as records
 from zkboot.record.json_format import INTENT_COMMANDS
-from zkboot.remote import long_output, member_selection, rollout_wait, run_command
+from zkboot.remote import member_selection, rollout_wait, run_command
 from zkboot.remote.cluster_facts import add_launch_details, gather_facts_for_command
 from zkboot.remote.command_progress import ProgressReader
 from zkboot.remote.fact_types import ClusterFacts, GroupInstance
@@ -88,7 +88,6 @@ def run_command_on_member(
 
         answer = run_command.send_request_and_wait(settings, member_execution.document, member.id, request, on_wait)
         _refuse_if_flag_is_unknown(options, member.id, answer)
-        answer = _fail_if_json_is_incomplete(answer, request, member.id, read_only)
         return answer.exit_code, _print_answer(_drop_lines_already_shown(answer, progress_reader.shown_lines), rewrite)
 
     member = members[0]
@@ -125,15 +124,6 @@ def _refuse_if_flag_is_unknown(options: Namespace, instance_id: str, answer: Com
             "upgrade the members (docs/operations.md#upgrade), and run the command again. Do not just leave a flag out, because"
             " the command may then change more than you want",
         )
-
-
-def _fail_if_json_is_incomplete(answer: CommandResult, request: Request, instance_id: str, read_only: bool) -> CommandResult:
-    """A member of 0.20.0 leaves lines of JSON out without failing."""
-    if not long_output.hides_incomplete_json(answer):
-        return answer
-    if long_output.may_have_changed_something(answer, request, read_only):
-        return long_output.fail_after_command(answer, instance_id)
-    return long_output.fail_before_any_change(answer, request, instance_id)
 
 
 def _wait_for_new_stack(settings: Settings, facts: ClusterFacts, log: Callable[[str], None]) -> ClusterFacts:

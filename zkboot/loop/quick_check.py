@@ -29,7 +29,7 @@ from zkboot.settings.loading import load_settings
 from zkboot.stream.local_purge import purge_if_disk_is_filling
 from zkboot.tls.auth_problems import read_secret_failure
 from zkboot.tls.status import is_renewal_overdue
-from zkboot.zookeeper.config import dynamic_config, tls_files
+from zkboot.zookeeper.config import dynamic_config, tls_files, volumes
 from zkboot.zookeeper.data import deleted_files, lost_acls, node_state_file, served_transactions, startup_digest_check
 from zkboot.zookeeper.data.snapshot_verifier import SnapshotVerifier
 from zkboot.zookeeper.protocol import four_letter_words, health_probe, port_probe, tcp_timeouts
@@ -185,6 +185,7 @@ def seconds_until_full_check(
 def _gather_facts(settings: Settings) -> QuickCheckFacts:
     """Gather the facts, cheapest first. A fact that cannot be read may raise any exception."""
     node = settings.node
+    volumes.require_mounted_volumes(node)
     state = cast(NodeStateFields, node_state_file.read_node_state(node))
     server = (state["address"], settings.zookeeper.client_port)
     clock = SystemClock()

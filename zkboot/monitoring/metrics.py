@@ -56,6 +56,10 @@ METRICS: Mapping[str, MetricDefinition] = {
         "None",
         "1 if the stream lacks transactions after the newest verified backup, otherwise 0. It is not sent while it is unknown.",
     ),
+    "TwoPasts": MetricDefinition(
+        "None",
+        "1 if the members have gone back to older data than the bucket has, so that an operator must choose a past, otherwise 0.",
+    ),
     "CertificateDays": MetricDefinition(
         "Count",
         "The number of days until this node's certificate expires, or until the CAs must be renewed. It is not sent without TLS.",

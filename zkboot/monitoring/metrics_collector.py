@@ -22,7 +22,7 @@ from zkboot.errors import UnknownFact
 from zkboot.host import clock, image
 from zkboot.model import SERVING_MODES, Mode, ReasonCode, failure_tolerance
 from zkboot.monitoring import metrics
-from zkboot.monitoring.notices import Notice, read_notices
+from zkboot.monitoring.notices import Notice, collect_notices, read_notices
 from zkboot.settings import sizing
 from zkboot.settings.keys import Settings
 from zkboot.stream import upload_progress
@@ -87,7 +87,8 @@ def publish_metrics(settings: Settings, outcome: CycleOutcome) -> None:
         return  # no cycle has stored this node's instance id and address yet
     instance_id = own_instance[0]
     address = own_instance[1]
-    values = {name: value for name, value in collect_metrics(settings, outcome, address) if value is not None}
+    mntr = _query_local_mntr(settings, address)
+    values = {name: value for name, value in collect_metrics(settings, outcome, address, mntr) if value is not None}
     extra_fields = outcome.fields
     if values.get("DnsFailure"):
         extra_fields["DnsError"] = node_state.get("dns_failure", "")
@@ -102,7 +103,7 @@ def publish_metrics(settings: Settings, outcome: CycleOutcome) -> None:
             extra_fields["AuthError"] = find_auth_problem(settings)
     if role := _read_own_role(settings, address):
         extra_fields["Role"] = role
-    extra_fields |= {name: finding for name, finding in _collect_findings(settings, node_state) if finding}
+    extra_fields |= {name: finding for name, finding in _collect_findings(settings, node_state, mntr) if finding}
     document = metrics.build_emf_document(settings.cluster, instance_id, clock.SystemClock().now(), values, extra_fields)
     if settings.zookeeper.metrics_port:
         with contextlib.suppress(OSError):
@@ -119,12 +120,12 @@ def _read_own_role(settings: Settings, address: str) -> str:
     return ""
 
 
-def _collect_findings(settings: Settings, node_state: Mapping[str, Any]) -> Iterator[tuple[str, object]]:
+def _collect_findings(settings: Settings, node_state: Mapping[str, Any], mntr: Mapping[str, str]) -> Iterator[tuple[str, object]]:
     """Yield the fields from which `zkboot status --cluster` makes its warnings."""
     yield "ClosedPorts", {instance_id: ports for instance_id, ports in node_state.get("closed_ports", {}).items() if ports}
     yield "NotInDns", node_state.get("not_in_dns")
     with contextlib.suppress(OSError):
-        yield "Notices", read_notices(settings)
+        yield "Notices", collect_notices(settings, mntr)
     with contextlib.suppress(OSError):  # `BackupAge` then says for how long there has been none
         backup_status = age_file.read_newest_backup(settings.node.state_dir)
         yield "NoBackup", backup_status is not None and backup_status.name is None
@@ -144,9 +145,14 @@ def send_to_journal(line: str, identifier: str, priority: int) -> None:
             return
 
 
-def collect_metrics(settings: Settings, outcome: CycleOutcome, address: str) -> Iterator[tuple[str, float | None]]:
-    """Yield the name and the value of each metric, for the node at `address`. An unknown value is None, or is left out."""
-    mntr = _query_local_mntr(settings, address)
+def collect_metrics(
+    settings: Settings, outcome: CycleOutcome, address: str, mntr: Mapping[str, str] | None = None
+) -> Iterator[tuple[str, float | None]]:
+    """Yield the name and the value of each metric, for the node at `address`. An unknown value is None, or is left out.
+
+    `mntr` is the server's answer, if the caller has asked for it already.
+    """
+    mntr = mntr or _query_local_mntr(settings, address)
     node_state = node_state_file.read_node_state(settings.node)
     mode = mntr.get("zk_server_state", "")
     serves = mode in SERVING_MODES
@@ -164,7 +170,9 @@ def collect_metrics(settings: Settings, outcome: CycleOutcome, address: str) -> 
     yield from _collect_backup_metrics(settings)
     yield "CertificateDays", _read_certificate_days_left(settings)
     with contextlib.suppress(OSError):
-        yield "LostAcls", int(Notice.LOST_ACLS in read_notices(settings))
+        notices = read_notices(settings)
+        yield "LostAcls", int(Notice.LOST_ACLS in notices)
+        yield "TwoPasts", int(Notice.FORKED_STREAM in notices)
     if serves:
         yield "Znodes", metric_value(mntr, "zk_znode_count")
         yield "HeapUsed", _estimate_heap_used_percent(settings, mntr)

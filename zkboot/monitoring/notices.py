@@ -4,9 +4,11 @@ Any unit of zkboot can save a notice. The node's next metrics carry its text to 
 minute writes those metrics, so this module imports nothing slow.
 """
 
+from collections.abc import Mapping
 from enum import StrEnum
 
 from zkboot import files
+from zkboot.monitoring import open_files
 from zkboot.settings.keys import Settings
 from zkboot.stream import fork_markers, upload_progress
 
@@ -18,6 +20,7 @@ class Notice(StrEnum):
     COPY_AHEAD = "CopyAhead"
     RAISED_HEAP = "RaisedHeap"
     FORKED_STREAM = "ForkedStream"  # never saved: the stream's unit may write only to its own folder
+    OPEN_FILES = "OpenFiles"  # never saved: it is measured anew each time
 
 
 DEGRADING_NOTICES = (Notice.LOST_ACLS, Notice.FORKED_STREAM)  # with one of these, the cluster is not healthy
@@ -38,6 +41,12 @@ def read_notices(settings: Settings) -> dict[str, str]:
     if upload_progress.has_recorded_fork(settings.node.run_dir):
         notices[Notice.FORKED_STREAM] = str(fork_markers.ForkedStream("no write reaches the bucket"))
     return notices
+
+
+def collect_notices(settings: Settings, mntr: Mapping[str, str]) -> dict[str, str]:
+    """Return the notices that this node has, and those that must be measured. `mntr` may be empty. Raises OSError."""
+    shortage = open_files.describe_shortage(settings, mntr)
+    return read_notices(settings) | ({Notice.OPEN_FILES: shortage} if shortage else {})
 
 
 def _get_path(settings: Settings, notice: Notice) -> str:

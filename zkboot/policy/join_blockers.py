@@ -42,13 +42,18 @@ def restarts_did_not_help(view: ClusterView) -> bool:
 
 
 def list_unreachable_member_addresses(view: ClusterView) -> list[str]:
-    """Return the addresses of the members that EC2 calls running, if this new instance has found no quorum for a while."""
+    """Return the addresses of the members that EC2 calls running, if this new instance has found no quorum for a while.
+
+    A host that Auto Scaling calls unhealthy is left out, because its silence says nothing about the network.
+    """
     if view.record is None or view.group is None or view.observation.quorum is not None:
         return []
     if not is_waiting_in_launch_hook(view) or not condition_has_lasted(
         view, CONDITION_NO_QUORUM, view.observation.limits.start / 3
     ):
         return []
-    running = {instance.id for instance in view.group.instances.values() if instance.state == "running"}
+    running = {
+        instance.id for instance in view.group.instances.values() if instance.state == "running" and not instance.unhealthy
+    }
     others = running - {view.observation.me.instance_id}
     return sorted(claim.address for claim in view.record.members.values() if claim.instance_id in others)

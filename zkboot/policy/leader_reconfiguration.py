@@ -50,7 +50,8 @@ def decide_next_reconfiguration(view: ClusterView) -> Decision:
         v for v in voters if v in terminated or (view.server_is_terminating(v) and v.id not in view.quorum.serving)
     )
     # A majority follows every leader. So if fewer voters seem to serve, this node has missed some answers.
-    if serving >= majority_of(len(voters)) and should_remove_voters(view, failed_voters):
+    sees_majority = serving >= majority_of(len(voters))
+    if sees_majority and should_remove_voters(view, failed_voters):
         # EC2 cannot call an instance terminated while its zone is lost. As an observer it can still come back, and leave.
         unresponsive = next(v for v in failed_voters if v not in terminated)
         text = (
@@ -80,6 +81,12 @@ def decide_next_reconfiguration(view: ClusterView) -> Decision:
             (),
             f"{view.describe_server(surplus)} becomes a spare: {len(voters)} voters, {view.target_voter_count} wanted",
         )
+    stopped = find_stopped_voter(view)
+    if sees_majority and stopped is not None and view.promotable_spares:
+        # The stopped instance keeps its data, and comes back as a spare if it is started again.
+        promoted = view.describe_server(view.promotable_spares[0])
+        text = f"spare {promoted} becomes a voter in place of the stopped {view.describe_server(stopped)}"
+        return reconfigure((*as_voters(view.promotable_spares[:1]), stopped._replace(role=Role.OBSERVER)), (), text)
     spare = find_spare_to_balance_zones(view)
     if spare is not None and group_is_stable(view):
         return reconfigure(
@@ -121,6 +128,14 @@ def should_remove_voters(view: ClusterView, failed_voters: tuple[Server, ...]) -
     serving = len(view.serving_voters)
     stronger = failure_tolerance(serving, voters - len(failed_voters)) > failure_tolerance(serving, voters)
     return 0 < len(failed_voters) < voters and (stronger or voters > view.target_voter_count)
+
+
+def find_stopped_voter(view: ClusterView) -> Server | None:
+    """Return a voter that does not serve, and whose instance EC2 calls stopped, or None. EC2 may report a start late."""
+    assert view.quorum is not None
+    stopped = {instance.id for instance in view.group.instances.values() if instance.state == "stopped"} if view.group else set()
+    silent = (voter for voter in view.quorum.configuration.voters if voter.id not in view.quorum.serving)
+    return next((voter for voter in silent if view.instance_id_of(voter) in stopped), None)
 
 
 def choose_voter_to_demote(view: ClusterView) -> Server | None:

@@ -1,6 +1,6 @@
 """The decisions of a node that is a member of a serving quorum."""
 
-from zkboot.model import Action, ClusterRecord, Decision, DiskState, GenerationState, Role, Unknown, majority_of
+from zkboot.model import Action, ClusterRecord, Decision, DiskState, GenerationState, ReasonCode, Role, Unknown, majority_of
 from zkboot.policy import canary, connectivity
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.joining import describe_unknown_join_fact
@@ -109,7 +109,7 @@ def wait_or_restart(view: ClusterView) -> Decision:
 
 
 def decide_for_serving_member(view: ClusterView) -> Decision:
-    """Return a serving member's routine duty. If none is due, handle a pending adoption, a damaged disk or a surplus vote."""
+    """Return a serving member's routine duty. If none is due, handle a pending adoption, a faulty disk or a surplus vote."""
     decision = decide_routine_duty(view)
     if decision.action is not Action.HEALTHY:
         return decision
@@ -117,7 +117,16 @@ def decide_for_serving_member(view: ClusterView) -> Decision:
         return wait_for_adoption(view, member)
     if view.observation.disk.state is DiskState.DAMAGED:
         return rejoin_for_damaged_disk(view)
-    return give_up_vote_if_observer(view) or decision
+    return give_up_vote_if_observer(view) or wait_if_disk_is_unknown(view) or decision
+
+
+def wait_if_disk_is_unknown(view: ClusterView) -> Decision | None:
+    """Return a wait if this serving member cannot read its disk. It then uploads nothing, and could not start again."""
+    disk = view.observation.disk
+    if disk.state is not DiskState.UNKNOWN:
+        return None
+    text = f"server {view.own_server_id} serves, but it is unknown what this node's disk holds ({disk.why})"
+    return make_decision(Action.WAIT, f"waiting: {text}{describe_delayed_termination(view)}")._replace(code=ReasonCode.BLOCKED)
 
 
 def give_up_vote_if_observer(view: ClusterView) -> Decision | None:

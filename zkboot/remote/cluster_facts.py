@@ -16,6 +16,7 @@ from zkboot.aws.session import get_shared_clients, translate_aws_errors
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.loop import pause
 from zkboot.model import Report
+from zkboot.monitoring.notices import Notice
 from zkboot.record import store as records
 from zkboot.remote import console, current_metrics, discovery, recovery_facts
 from zkboot.remote.fact_types import (
@@ -121,6 +122,9 @@ def gather_cluster_facts(settings: Settings) -> ClusterFacts:
         facts = facts._replace(instances_without_logs=tuple(without_logs))
     facts = _add_unavailable_images(settings.aws, groups[cluster], facts)
     facts = _add_members_outside_groups(settings.aws, groups[cluster], facts)
+    if record and any(Notice.FORKED_STREAM in member.notices for member in facts.members):
+        with suppress(UnknownFact):  # the members' warning is shown all the same
+            facts = facts._replace(is_forked=recovery_facts.has_fork_marker(settings, record))
     images = {member.image for member in facts.members if member.image}
     # If the call fails, the images' ids are shown instead.
     versions = fetch_image_versions(settings.aws, images, BestEffortCalls(strict=False))
@@ -201,12 +205,13 @@ def find_group_images(groups: Sequence[Any], members: Sequence[GroupInstance]) -
 
 
 def _add_members_outside_groups(aws: Aws, groups: Sequence[Any], facts: ClusterFacts) -> ClusterFacts:
-    """Add the members that run outside the groups. They cause only a warning, so a failed call is ignored."""
+    """Add the members outside the groups that are not being terminated. A failed call is ignored, as for each warning."""
     if unlisted := find_claimants_outside_groups(groups, facts):
         with suppress(UnknownFact):
             instances = instance_search.list_living_instances(aws, "instance-id", unlisted)
-            running = (instance["InstanceId"] for instance in instances if instance["State"]["Name"] == "running")
-            return facts._replace(members_outside_groups=tuple(sorted(running)))
+            states = {instance["InstanceId"]: instance["State"]["Name"] for instance in instances}
+            staying = {instance_id: state for instance_id, state in sorted(states.items()) if state != "shutting-down"}
+            return facts._replace(members_outside_groups=staying)
     return facts
 
 

@@ -18,6 +18,7 @@ from zkboot.remote import cluster_warnings, console, health_reasons, outage
 from zkboot.remote.causes import summarize_cause
 from zkboot.remote.fact_types import ACTIVE_REFRESH_STATUSES, ClusterFacts, GroupInstance, SuspendedProcess
 from zkboot.remote.instance_problems import BLOCKING_CODES, find_instance_problems
+from zkboot.stream.fork_markers import FORK_ADVICE, FORK_PROBLEM
 
 LAUNCH_BEFORE_TERMINATE_PREFERENCES = "MinHealthyPercentage=100,MaxHealthyPercentage=110"  # or else AWS terminates first
 LAUNCH_GRACE_SECONDS = 300.0  # a blocked instance ends a wait only this long after its launch, as a new IAM role needs time
@@ -151,6 +152,13 @@ def _describe_generation_change(facts: ClusterFacts) -> Iterator[str]:
         yield from facts.commands_in_preparation
     if facts.record and facts.record.state is not GenerationState.CREATED:
         yield f"{facts.record.state} generation {facts.record.generation}"
+
+
+def find_undecided_fork(facts: ClusterFacts) -> Halted | None:
+    """Return an error if the cluster has two pasts, and no operator's command is under way that chooses one."""
+    if not facts.is_forked or any(_describe_generation_change(facts)):
+        return None
+    return Halted(f"cluster {facts.cluster} has two pasts, because {FORK_PROBLEM}", FORK_ADVICE)
 
 
 def describe_lasting_faults(facts: ClusterFacts) -> list[str]:

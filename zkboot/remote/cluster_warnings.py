@@ -12,7 +12,6 @@ from zkboot.monitoring.notices import DEGRADING_NOTICES
 from zkboot.policy import connectivity
 from zkboot.remote.causes import summarize_cause
 from zkboot.remote.fact_types import ClusterFacts, GroupInstance, SuspendedProcess
-from zkboot.remote.health_reasons import UNEXPLAINED
 from zkboot.tls.auth_problems import RESTART_ADVICE
 
 FILLING_DISK_PERCENT = 80.0  # the default of the alarm `disk-filling`
@@ -57,7 +56,7 @@ def describe_degrading_faults(facts: ClusterFacts) -> list[str]:
     launching = {member.id for member in facts.members if member.is_launching and member.serves}
     links = (link for link in find_broken_links(facts) if link.target not in launching)
     faults = [f"{text}; {connectivity.CLOSED_PORTS_ADVICE}" for text in connectivity.describe_broken_links(links)]
-    faults += [*_describe_dns_gaps(facts), *_describe_recent_crashes(facts), *_describe_unexplained_reasons(facts)]
+    faults += [*_describe_dns_gaps(facts), *_describe_recent_crashes(facts)]
     return [*faults, *describe_notices(facts, degrading=True)]
 
 
@@ -73,14 +72,6 @@ def _describe_recent_crashes(facts: ClusterFacts) -> Iterator[str]:
     for member in facts.members:
         if member.serves and [reason.code for reason in member.reasons[-2:]] == [ReasonCode.CRASH_LOOP, ReasonCode.NONE]:
             yield f"the server on {member.id} serves, but has just ended several times in a row"
-
-
-def _describe_unexplained_reasons(facts: ClusterFacts) -> Iterator[str]:
-    """A reason without a code may be any fault, also a crash loop. So the member must have been healthy twice since."""
-    for member in facts.members:
-        texts = [reason.text for reason in member.reasons[-2:] if reason.code == UNEXPLAINED]
-        if texts and member.serves and member.lifecycle == "InService":
-            yield f"{member.id} serves, but has lately reported that {texts[-1]}"
 
 
 def describe_filling_disks(facts: ClusterFacts) -> list[str]:
@@ -109,9 +100,10 @@ def describe_unavailable_images(facts: ClusterFacts) -> list[str]:
 
 def describe_members_outside_groups(facts: ClusterFacts) -> list[str]:
     return [
-        f"the member {instance} runs, but is in no Auto Scaling group of this cluster, so nothing patches or replaces it:"
-        f" do not terminate it yet, because the quorum may need it; see {NO_GROUP_PAGE}"
-        for instance in facts.members_outside_groups
+        f"the member {instance} {'runs, but' if state == 'running' else f'is {state}, and'} is in no Auto Scaling group of this"
+        " cluster, so nothing patches or replaces it: do not terminate it yet, because the quorum may need it;"
+        f" see {NO_GROUP_PAGE}"
+        for instance, state in facts.members_outside_groups.items()
     ]
 
 
@@ -119,7 +111,7 @@ def describe_notices(facts: ClusterFacts, degrading: bool) -> list[str]:
     return _merge_equal_texts(
         (member.id, str(text))
         for member in facts.members
-        for notice, text in _get_mapping(member, "Notices").items()
+        for notice, text in member.notices.items()
         if (notice in DEGRADING_NOTICES) == degrading
     )
 

@@ -49,6 +49,12 @@ class GroupInstance(NamedTuple):
         return "BackupAge" in self.metrics and not self.metrics.get("NoBackup")
 
     @property
+    def notices(self) -> Mapping[str, Any]:
+        """The texts of the node's notices, by their kind. Any program on the instance can write metrics."""
+        notices = self.metrics.get("Notices")
+        return notices if isinstance(notices, dict) else {}
+
+    @property
     def is_off(self) -> bool:
         return self.state == "stopped"
 
@@ -147,8 +153,9 @@ class ClusterFacts(NamedTuple):
     has_no_backup: bool = False  # the bucket was read, and has no verified backup
     reports: Mapping[str, Report] = {}  # read only if no leader is known to serve
     unavailable_images: Mapping[str, str] = {}  # by group, its image, if EC2 is known not to offer that image any more
-    members_outside_groups: tuple[str, ...] = ()  # instances of the record that are known to run, and that no group lists
+    members_outside_groups: Mapping[str, str] = {}  # EC2's state of each living instance of the record that no group lists
     terminated_launches: tuple[TerminatedLaunch, ...] = ()  # these instances are not among the `members`
+    is_forked: bool = False  # the bucket says that the record's generation has two pasts; read only if a member says so
 
     @property
     def leader_metrics(self) -> Mapping[str, Any]:

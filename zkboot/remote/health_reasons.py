@@ -9,10 +9,6 @@ from typing import Any, NamedTuple
 from zkboot.model import ReasonCode
 from zkboot.policy.dns_ownership import SHARED_NAME_PAGE
 
-# An earlier release may give no code for a fault, and its messages may advise steps that lose data.
-OLDEST_QUOTED_RELEASE = (0, 14)
-UNEXPLAINED = "unexplained"  # the code in place of none, for a member of such a release
-
 
 class UnhealthyReason(NamedTuple):
     """The reason in a member's metrics, with the fields of its `Decision`. A later zkboot may send further codes."""
@@ -28,19 +24,9 @@ def parse_reason_from_metrics(metrics: Mapping[str, Any]) -> UnhealthyReason:
     text = str(metrics.get("Reason", ""))
     code = str(metrics.get("Code") or (ReasonCode.BLOCKED if metrics.get("RecordUnknown") else ReasonCode.NONE))
     detail = str(metrics.get("Detail", ""))
-    if text and _is_too_old_to_quote(metrics):
-        text = f"its zkboot {metrics['Version']} is not healthy; `zkboot logs --instance {metrics.get('Instance')}` says why"
-        return UnhealthyReason(text, code or UNEXPLAINED, detail)
     choices = metrics.get("Choices")
     choice_texts = tuple(map(str, choices)) if isinstance(choices, list) else ()  # any program on the instance can write metrics
     return UnhealthyReason(text, code, detail, choice_texts, bool(metrics.get("KeepsHosts")))
-
-
-def _is_too_old_to_quote(metrics: Mapping[str, Any]) -> bool:
-    try:
-        return tuple(map(int, str(metrics.get("Version")).split(".")[:2])) < OLDEST_QUOTED_RELEASE
-    except ValueError:
-        return False
 
 
 class DnsFailure(NamedTuple):

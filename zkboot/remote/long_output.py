@@ -1,7 +1,6 @@
 """The output of a command that is too long for Run Command. This module does no I/O.
 
-Text loses its middle, and says so. JSON is read by programs, so a command whose JSON has lost lines fails. Both ends apply this
-rule, because a zkboot of 0.20.0 at the other end does not.
+Text loses its middle, and says so. JSON is read by programs, so a command whose JSON has lost lines fails.
 """
 
 import json
@@ -30,9 +29,9 @@ def truncate_output(output: str, as_json: bool) -> str:
     return f"{first.decode()}{format_line(time.time(), CUT_NOTE, {})}\n{last.decode()}"
 
 
-def hides_incomplete_json(result: CommandResult) -> bool:
-    """Whether lines of JSON are left out, and no error says so. Inside a user's text, the quotes would be escaped."""
-    return f'"message": "{CUT_NOTE}"' in result.output and INCOMPLETE_JSON not in result.errors
+def has_incomplete_json(result: CommandResult) -> bool:
+    """Whether lines of JSON are left out. Inside a user's text, the quotes would be escaped."""
+    return f'"message": "{CUT_NOTE}"' in result.output
 
 
 def may_have_changed_something(result: CommandResult, request: Request, read_only: bool) -> bool:
@@ -49,7 +48,7 @@ def fail_before_any_change(result: CommandResult, request: Request, instance: st
     return _add_error(result._replace(errors="") if _is_question(result) else result, error)
 
 
-def fail_after_command(result: CommandResult, instance: str, saved_path: str = "") -> CommandResult:
+def fail_after_command(result: CommandResult, instance: str, saved_path: str) -> CommandResult:
     """Return the failure for a command that has run. `saved_path` is the member's file with the whole output, if there is one."""
     outcome = "has succeeded, so do not repeat it. Only" if result.exit_code == EXIT_DONE else "has failed, and"
     advice = f"`zkboot logs --instance {instance}` shows what it has done"

@@ -54,9 +54,9 @@ def find_instance_with_newest_data(facts: ClusterFacts, reports: Mapping[str, Re
     A reseed that ends a fork continues from the leader.
     """
     members = _members_not_terminating(facts)
-    notices = facts.leader_metrics.get("Notices")
-    if isinstance(notices, dict) and Notice.FORKED_STREAM in notices:
-        return next(member.id for member in facts.members if member.metrics is facts.leader_metrics)
+    leader = next((member for member in facts.members if member.metrics is facts.leader_metrics), None)
+    if leader and Notice.FORKED_STREAM in leader.notices:
+        return leader.id
     fresh = all(member.id in reports and facts.now - reports[member.id].modified < MAX_METRICS_AGE_SECONDS for member in members)
     halted = any(member.metrics.get("Halted") for member in members)
     if not (halted or fresh) or facts.record is None:

@@ -59,7 +59,15 @@ def _may_serve_unseen(facts: ClusterFacts) -> bool:
     if facts.record.state is not GenerationState.CREATED:  # the seed serves alone at first
         return any(member.id in claimed or member.id == facts.record.seed for member in candidates)
     candidates += [member for member in facts.members if member not in candidates and _has_awaited_seed(member)]
-    return 2 * sum(member.id in claimed for member in candidates) > _count_voters(facts)
+    claimants = [member for member in candidates if member.id in claimed]
+    running_elsewhere = sum(state == "running" for state in facts.members_outside_groups.values())
+    voter_count = 1 if any(map(_may_have_unreported_configuration, claimants)) else _count_voters(facts)
+    return 2 * (len(claimants) + running_elsewhere) > voter_count
+
+
+def _may_have_unreported_configuration(member: GroupInstance) -> bool:
+    """Whether the member may serve, and was lately not healthy. With a faulty disk, it cannot report that voters have left."""
+    return member.may_serve and not member.is_overdue and any(reason.text for reason in member.reasons[-1:])
 
 
 def _has_awaited_seed(member: GroupInstance) -> bool:

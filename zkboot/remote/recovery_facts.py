@@ -6,8 +6,11 @@ from collections.abc import Container, Iterator
 from zkboot.aws import backup_locations
 from zkboot.aws.cloudwatch_logs import LogGroup
 from zkboot.backup.catalogue import has_all_acknowledged_writes
+from zkboot.model import ClusterRecord
 from zkboot.remote.command_progress import REQUEST_UNIT_PREFIX
 from zkboot.settings.keys import Settings
+from zkboot.stream import fork_markers
+from zkboot.stream.segment_store import RepositoryBucket
 
 PREPARATION_SECONDS = 600.0  # a command that was killed logs no end, so a command counts only this long
 # See `Request.log_heading`. Without the flag, a command never replaces an ensemble that serves.
@@ -42,3 +45,13 @@ def read_newest_backup_age(settings: Settings, cluster_id: str) -> float | None:
         if has_all_acknowledged_writes(entry, manifest):
             return max(backups.listed_at - entry.complete_as_of, 0.0)
     return None
+
+
+def has_fork_marker(settings: Settings, record: ClusterRecord) -> bool:
+    """Whether the record's generation has two pasts. Raises UnknownFact.
+
+    A member's metrics cannot tell that, because they may be from before an operator's command has ended the fork.
+    """
+    repository = backup_locations.open_cluster_buckets(settings).primary
+    list_objects = RepositoryBucket(repository).list
+    return record.generation in fork_markers.list_forked_generations(list_objects, repository.stream_prefix, record.cluster_id)

@@ -48,6 +48,8 @@ def wait_until_settled(gather_facts: Callable[[], ClusterFacts], log: Callable[[
             blocker = next(cluster_health.find_rollout_blockers(facts, *time_limits), None)
             if blocker:
                 raise blocker
+        if cluster_health.find_undecided_fork(previous_facts) and (fork := cluster_health.find_undecided_fork(facts)):
+            raise fork
 
 
 def describe_what_remains(facts: ClusterFacts) -> str:

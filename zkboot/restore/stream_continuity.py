@@ -7,7 +7,7 @@ from typing import NamedTuple
 from zkboot.backup.catalogue import Catalogue
 from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import BackupRepository
-from zkboot.errors import DamagedData, UnknownFact
+from zkboot.errors import AccessDenied, DamagedData, KeyAccessDenied, UnknownFact
 from zkboot.model import ClusterIdentity
 from zkboot.stream import replay, segments
 from zkboot.stream.listing import parse_listing
@@ -26,6 +26,7 @@ class StreamExtent(NamedTuple):
     last_zxid: int  # the last transaction that the backup and the stream have without a gap
     age_seconds: float | None  # since a member last confirmed that zxid as its newest; None if no member did within an hour
     gap_end_zxid: int | None = None  # the stream has later transactions, but lacks those up to this zxid
+    is_from_listing: bool = False  # no segment could be read, so a gap between two epochs would go unnoticed
 
     @property
     def gap_reason(self) -> str:
@@ -46,13 +47,17 @@ class StreamExtent(NamedTuple):
         return (
             f"the stream goes on from the newest verified one to 0x{self.last_zxid:x}, "
             f"{format_duration(self.age_seconds or 0.0)} ago"
+            + (" (by the bucket's listing; the policy `rescuer` also checks the segments)" if self.is_from_listing else "")
         )
 
 
-def find_extent_after_newest_backup(repository: BackupRepository, listing: Catalogue) -> StreamExtent | None:
+def find_extent_after_newest_backup(
+    repository: BackupRepository, listing: Catalogue, may_lack_read_access: bool = False
+) -> StreamExtent | None:
     """Return how far the stream continues the newest verified backup. Raises UnknownFact.
 
-    The result is None if there is no such backup, if it was made just now, or if the stream is off.
+    The result is None if there is no such backup, if it was made just now, or if the stream is off. With
+    `may_lack_read_access`, a caller who may only list the stream gets the extent that the segments' keys show.
     """
     newest = listing.newest_verified
     if not repository.stream_enabled or newest is None or listing.listed_at - newest.complete_as_of < UPLOAD_GRACE_SECONDS:
@@ -62,7 +67,14 @@ def find_extent_after_newest_backup(repository: BackupRepository, listing: Catal
     except DamagedData:
         return None
     identity = ClusterIdentity(manifest.cluster_id, manifest.generation)
-    return read_stream_extent(repository, identity, manifest.last)
+    try:
+        return read_stream_extent(repository, identity, manifest.last)
+    except AccessDenied as error:
+        if not may_lack_read_access or isinstance(error, KeyAccessDenied):
+            raise
+    stream, now = _list_stream_from(repository, identity, manifest.last)
+    extent = compute_stream_extent(stream.segments, manifest.last, now)
+    return extent._replace(gap_end_zxid=_find_end_of_gap(stream, extent, extent.last_zxid), is_from_listing=True)
 
 
 def read_stream_extent(repository: BackupRepository, identity: ClusterIdentity, after_zxid: int) -> StreamExtent:
@@ -72,14 +84,19 @@ def read_stream_extent(repository: BackupRepository, identity: ClusterIdentity, 
     # Keys alone do not show whether an epoch follows the one before it, so a restore may end earlier than the listing.
     spans = stream.truncate_at_first_gap(stream.find_spans_between(after_zxid, extent.last_zxid) or ())
     last_zxid = spans[-1].last_zxid if spans else after_zxid
-    lost_ends = [extent.last_zxid, *(segment.last_zxid for segment in stream.metadata.marked_segments)]
-    gap_end_zxid = min((zxid for zxid in lost_ends if zxid > last_zxid), default=extent.gap_end_zxid)
+    gap_end_zxid = _find_end_of_gap(stream, extent, last_zxid)
     current_at = stream.read_latest_upload_time(
         segment
         for segment in stream.segments
         if segment.last_zxid == last_zxid and segment.server_id != segments.MERGED_SERVER_ID
     )
     return StreamExtent(last_zxid, None if current_at is None else max(now - current_at, 0.0), gap_end_zxid)
+
+
+def _find_end_of_gap(stream: replay.Stream, listed: StreamExtent, last_zxid: int) -> int | None:
+    """Return the end of the first gap after `last_zxid`, or None. A segment that is marked as damaged is a gap too."""
+    lost_ends = [listed.last_zxid, *(segment.last_zxid for segment in stream.metadata.marked_segments)]
+    return min((zxid for zxid in lost_ends if zxid > last_zxid), default=listed.gap_end_zxid)
 
 
 def has_gap_after(repository: BackupRepository, backup: Manifest, missed_zxid: int) -> bool:

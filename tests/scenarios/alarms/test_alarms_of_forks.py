@@ -5,7 +5,6 @@ import pytest
 from tests.lab.laptop import run_zkboot_cli
 from tests.lab.scenario_helpers import wait_for_log_line
 from tests.lab.volume_snapshots import count_writes, fork
-from tests.scenarios.alarms.skipped_time import MINUTE
 from tests.scenarios.alarms.story import AlarmStory
 
 pytestmark = pytest.mark.long
@@ -15,13 +14,12 @@ def test_the_volumes_come_back_from_snapshots(story: AlarmStory) -> None:
     zk = story.launch(1)
     fork(zk, elections=0)
     wait_for_log_line(zk.leader(), "gone back to older data", story.region)
-    story.skip(15 * MINUTE)
-    with story.alarm("stream-interrupted") as reader:
-        reader.run_the_mails_command("gone back to older data")
-        status = run_zkboot_cli("status")
-        assert status.code and "`zkboot reseed --replace-live --cluster orders`" in status.out
-        reader.follow("#why-nothing-reaches-the-bucket")
+    with story.alarm("two-pasts") as reader:
+        reader.run_the_mails_command("gone back to older data", "stop Kafka", "`zkboot reseed --replace-live --cluster orders`")
+        with story.region.signed_in("viewer"):
+            waited = run_zkboot_cli("status", "--wait", "--timeout", "1m")
+        assert waited.code == 4 and "has two pasts" in waited.err
         reader.follow("volume-snapshots.md#choose-a-past")
         reader.type("zkboot reseed --replace-live")
+        assert run_zkboot_cli("status", "--wait").code == 0
     assert count_writes(zk) == {"members": 60}
-    assert run_zkboot_cli("status", "--wait").code == 0

@@ -133,7 +133,9 @@ def test_a_refused_search_for_a_member_changes_nothing(zk: Group, monkeypatch: p
     assert read_warnings(stray) == [] and read_verdicts() == verdicts
 
 
-def test_no_warning_names_a_member_that_comes_goes_or_is_adopted(zk: Group, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_member_outside_the_groups_is_named_with_its_state_unless_it_comes_goes_or_is_adopted(
+    zk: Group, monkeypatch: pytest.MonkeyPatch
+) -> None:
     member = launch_by_hand(zk)
     put_into_record(monkeypatch, member, claimed=time.time() + 60)
     assert read_warnings(member) == [], "it has joined after the group was read"
@@ -145,6 +147,9 @@ def test_no_warning_names_a_member_that_comes_goes_or_is_adopted(zk: Group, monk
     autoscaling.suspend_processes(AutoScalingGroupName=CLUSTER, ScalingProcesses=ADOPTING)
     assert read_warnings(member) == [], "an adoption is being undone"
     autoscaling.resume_processes(AutoScalingGroupName=CLUSTER, ScalingProcesses=ADOPTING)
-    for state in ("shutting-down", "stopped", "terminated"):
+    for state in ("stopping", "stopped", "pending"):
+        ec2_backends[ACCOUNT][REGION].get_instance(member)._state.name = state
+        assert read_warnings(f"the member {member} is {state}, and is in no Auto Scaling group")
+    for state in ("shutting-down", "terminated"):
         ec2_backends[ACCOUNT][REGION].get_instance(member)._state.name = state
         assert read_warnings(member) == [], state

@@ -1,7 +1,11 @@
 """`status` names the faults under which all servers keep serving, and a member that nobody reaches stays out of service."""
 
 import json
+import os
+import re
+import resource
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 
@@ -9,6 +13,7 @@ from tests.lab import ensemble
 from tests.lab.errors import NotPossibleHere
 from tests.lab.group import Group
 from tests.lab.laptop import CLUSTER, LOG_GROUP, open_stack_region, run_zkboot_cli, ship_metrics_to_log_group
+from tests.lab.machines import VOLUME_MARKER
 from tests.lab.network import Namespaces
 from tests.lab.scenario_helpers import newest_machine, wait_for_log_line
 from tests.lab.settings import LONG_TIMEOUTS, NO_STREAM, deep_merge
@@ -64,6 +69,34 @@ def test_a_copied_identity_is_named_and_its_cure_works(zk: Group) -> None:
     assert f"halted: {cause}" in zk.followers()[0].zkboot("plan").stdout
     with ensemble.client(leader.address) as client:
         client.delete("/zkboot")
+    wait_for_status(HEALTHY)
+
+
+def test_a_member_whose_disk_is_unknown_is_not_healthy(zk: Group) -> None:
+    member = zk.followers()[0]
+    marker = Path(member.settings["node"]["volume"]) / VOLUME_MARKER
+    marker.unlink()
+    for form in (("status",), ("status", "--check")):
+        status = member.zkboot(*form)
+        assert status.returncode == 3 and "it is unknown what this node's disk holds" in status.stdout
+        assert "healthy" not in status.stdout
+    wait_for_status(f"(?s){member.instance_id} serves, but zkboot on it is blocked: .*is not mounted.*\ndegraded: 3 of 3")
+    marker.touch()
+    wait_for_status(HEALTHY)
+
+
+def test_a_server_near_its_limit_of_open_files_is_named(zk: Group) -> None:
+    member = zk.followers()[0]
+    pid = member.server_pid
+    limits = resource.prlimit(pid, resource.RLIMIT_NOFILE)
+    resource.prlimit(pid, resource.RLIMIT_NOFILE, (len(os.listdir(f"/proc/{pid}/fd")) * 8 // 7, limits[1]))
+    try:
+        warning = r"the server has \d+ open files of at most .* the address with the most connections is [\d.]+, with"
+        assert re.search(f"WARNING: {warning}", member.zkboot("status").stdout)
+        wait_for_status(f"WARNING: on {member.instance_id}, {warning}")
+    finally:
+        resource.prlimit(pid, resource.RLIMIT_NOFILE, limits)
+    zk.wait_until(lambda: "open files" not in run_zkboot_cli("status").out, "the warning ends")
     wait_for_status(HEALTHY)
 
 

@@ -25,6 +25,7 @@ OF_ONE_MEMBER = {
     "new-generation": ("NewGeneration", 0, 1),
     "slow-failover": ("SlowFailover", 0, 1),
     "stream-stalled": ("StreamStalled", 0, 1),
+    "two-pasts": ("TwoPasts", 0, 1),
     "zone-majority": ("ZoneMajority", 0, 1),
 }
 OF_THE_ENSEMBLE = {
@@ -59,3 +60,7 @@ def test_an_alarm_about_the_ensemble_fires_only_if_no_member_has_a_sound_value(n
     alarm, (metric, sound, bad) = load_alarms()[name], OF_THE_ENSEMBLE[name]
     assert not alarm.fires("zk", [[document("i-well", metric, sound), document("i-ill", metric, bad)]] * 30)
     assert alarm.fires("zk", [[document("i-ill", metric, bad), document("i-ill-too", metric, bad)]] * 30)
+
+
+def test_the_first_report_of_two_pasts_raises_the_alarm() -> None:
+    assert load_alarms()["two-pasts"].fires("zk", [*[[document("i-1", "TwoPasts", 0)]] * 30, [document("i-1", "TwoPasts", 1)]])

@@ -108,6 +108,13 @@ def test_each_fault_reaches_its_metric_with_its_words(member: Member) -> None:
     assert member.values("LostAcls", "AuthProblem", "ZoneMajority", "DnsFailure") == [0, 0, 0, 0]
 
 
+def test_two_pasts_raise_their_metric_at_once(member: Member) -> None:
+    os.makedirs(upload_progress.get_progress_folder(str(member.folder)), exist_ok=True)
+    for is_forked in (False, True, False):
+        upload_progress.record_fork(str(member.folder), is_forked)
+        assert member.values("TwoPasts") == [int(is_forked)]
+
+
 @pytest.mark.parametrize("is_conflict", [True, False])
 def test_a_failure_of_dns_says_whether_it_is_a_conflict(member: Member, is_conflict: bool) -> None:
     member.node_state |= {"dns_failure": "no", "dns_failed": SINCE_BOOT, "dns_conflict": is_conflict}

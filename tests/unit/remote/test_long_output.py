@@ -34,10 +34,10 @@ class Outcome(NamedTuple):
 class Cluster:
     """An operator's machine and one member, whose commands all do what `work` does."""
 
-    def __init__(self, folder: Path, patch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], old_end: str) -> None:
+    def __init__(self, folder: Path, patch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
         self.settings = Settings("orders", Aws("bucket"), node=Node(state_dir=str(folder), run_dir=str(folder)))
         self.work: Callable[[Namespace], object] = print
-        self.old_end, self._patch, self._capsys = old_end, patch, capsys
+        self._patch, self._capsys = patch, capsys
         (folder / "state.json").write_text(json.dumps({"me": ["i-1", "10.0.0.1"]}))
         for end in (request_sender, request_handler):
             patch.setattr(end, "load_command_settings", lambda options: self.settings)
@@ -48,15 +48,11 @@ class Cluster:
         patch.setattr(run_command, "send_request_and_wait", self._answer)
         patch.setattr("zkboot.record.store.read_record", lambda *_: None)
         patch.setattr(request_handler, "S3Store", lambda settings: None)
-        if old_end == "operator":
-            patch.setattr(request_sender, "_fail_if_json_is_incomplete", lambda answer, *_: answer)
 
     def _answer(self, settings: Settings, document: str, instance: str, request: Request, log: object) -> CommandResult:
         options = Namespace(request=request.encode(), document=document, config=None, set={})
         with self._patch.context() as patch, redirect_stdout(io.StringIO()) as output, redirect_stderr(io.StringIO()) as errors:
             patch.setattr(Command, "__call__", lambda _, options: self.work(options) or 0)
-            if self.old_end == "member":
-                patch.setattr(long_output, "hides_incomplete_json", lambda result: False)
             exit_code = request_handler.handle_request(options, parser.parse_command_line)
         assert len(output.getvalue()) < 24_000
         return CommandResult(exit_code, output.getvalue(), errors.getvalue())
@@ -68,9 +64,9 @@ class Cluster:
         return Outcome(exit_code, output, [json.loads(line) for line in errors.splitlines() if line.startswith('{"error"')])
 
 
-@pytest.fixture(params=["neither", "member", "operator"], ids=lambda end: f"{end} of 0.20.0")
-def cluster(request: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> Cluster:
-    return Cluster(tmp_path, monkeypatch, capsys, request.param)
+@pytest.fixture
+def cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> Cluster:
+    return Cluster(tmp_path, monkeypatch, capsys)
 
 
 @pytest.mark.parametrize("argv", [("config",), (*UNDO, "--dry-run")])
@@ -107,7 +103,7 @@ def test_a_command_that_has_done_its_work_says_so_and_is_not_to_be_repeated(clus
     assert "nothing" not in error["error"] and "zkboot restore" not in error["error"] and "zkboot logs" in error["next_step"]
     assert json.loads(output.splitlines()[-1]) == {"message": "done"}
     saved = [Path(path).read_text().splitlines()[0] for path in re.findall(r"sudo cat (\S+)", error["next_step"])]
-    assert saved == ([] if cluster.old_end == "member" else [PLAN])
+    assert saved == [PLAN]
 
 
 def test_a_command_that_has_failed_keeps_its_error_and_exit_code(cluster: Cluster) -> None:

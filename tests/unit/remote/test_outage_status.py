@@ -16,12 +16,12 @@ from zkboot.aws.cloudwatch_logs import StoredLogEvent
 from zkboot.backup import age_file
 from zkboot.cli import command_support
 from zkboot.cli.remote_status_output import format_status_json, format_status_text
-from zkboot.errors import UnknownFact
+from zkboot.errors import Halted, UnknownFact
 from zkboot.loop.pause import Pause
 from zkboot.model import GenerationState, Report, ReportedState
 from zkboot.monitoring import metrics_collector
 from zkboot.policy.table import ROWS
-from zkboot.remote import cluster_facts, cluster_health, instance_facts, member_selection, recovery_facts, rollout_wait
+from zkboot.remote import cluster_facts, instance_facts, member_selection, recovery_facts, rollout_wait
 from zkboot.remote.fact_types import ClusterFacts, GroupInstance, SuspendedProcess
 from zkboot.settings.keys import Aws, Node, Settings
 
@@ -241,62 +241,6 @@ def test_a_reason_is_shown_whole() -> None:
     assert f"\ni-3 says: {reason}\n" in text and "newest backup" not in text
 
 
-OLD_ADVICE = (
-    "waiting: the cause. If that instance is beyond help, terminate it, which loses the writes that only it has: "
-    "`aws ec2 terminate-instances --instance-ids i-3`"
-)
-
-
-REBOOT = "reboot i-1, i-2 once: `aws ec2 reboot-instances --instance-ids i-1 i-2`"
-
-
-@pytest.mark.parametrize(
-    "survivor",
-    [
-        {"Version": "0.13.0", "Reason": f"waiting: the cause; next step: {REBOOT}", "Choices": [REBOOT]},
-        {"Version": "0.12.0", "Reason": OLD_ADVICE},
-    ],
-    ids=["0.13.0", "0.12.0"],
-)
-def test_the_step_of_an_older_member_is_never_repeated(survivor: dict[str, Any]) -> None:
-    down = lose_two_hosts(ALONE | survivor)
-    cut_off = gather({5: LEADS}, {5: FOLLOWS}, {65: ALONE, 10: ALONE | survivor})
-    for shown in (format_status_text, rollout_wait.describe_what_remains):
-        assert shown(down).count("next step: ") == 1 and "next step: see docs/dead-hosts.md" in shown(down)
-        assert all("is not healthy" in text and "aws ec2" not in text for text in (shown(down), shown(cut_off)))
-
-
-# What a member that serves has sent with each of its faults, in the words and fields of its release.
-FAULTS_OF_OLD_MEMBERS = [
-    ("0.7.0", {"Decision": "halt", "Halted": 1}),
-    ("0.7.0", {"Decision": "wait", "Quorum": 0}),
-    ("0.8.0", {"Decision": "wait", "Reason": "waiting: the server has ended soon after each of its last 5 starts"}),
-    ("0.8.0", {"Decision": "wait", "Reason": "waiting: it is unknown what the record says", "RecordUnknown": True}),
-    ("0.8.0", {"Decision": "halt", "Halted": 1, "Reason": "halted: the cause. An operator must choose: `zkboot create`"}),
-    ("0.10.0", {"Decision": "wait", "Reason": "waiting: access is denied", "Code": "", "RecordUnknown": False}),
-    ("0.13.0", {"Decision": "wait", "Reason": "waiting: access is denied", "Code": "blocked", "Detail": "access is denied"}),
-    ("0.17.0", {"Decision": "wait", "Reason": "waiting: its tree differs", "Code": "other_tree"}),
-    ("0.19.1", {"Decision": "wait", "Reason": "waiting: access is denied", "Code": "blocked", "Detail": "access is denied"}),
-]
-
-
-@pytest.mark.parametrize(("version", "fault"), FAULTS_OF_OLD_MEMBERS, ids=lambda value: value if isinstance(value, str) else "")
-def test_an_old_member_is_healthy_only_without_a_fault(version: str, fault: dict[str, Any]) -> None:
-    well = FOLLOWS | {"Instance": "i-3"} | ({} if version == "0.7.0" else {"Version": version})
-    facts = gather({5: LEADS}, {5: FOLLOWS}, {65: well, 5: well | fault})
-    assert cluster_health.assess_cluster_health(facts).exit_code != 0 and cluster_health.list_unmet_wait_conditions(facts)
-    assert "i-3" in format_status_text(facts) and "healthy:" not in format_status_text(facts)
-    healed = gather({5: LEADS}, {5: FOLLOWS}, {125: well | fault, 65: well, 5: well})
-    assert cluster_health.assess_cluster_health(healed) == "healthy" and not cluster_health.list_unmet_wait_conditions(healed)
-
-
-def test_an_old_member_is_not_healthy_between_two_crashes() -> None:
-    version, crash = FAULTS_OF_OLD_MEMBERS[2]
-    old = {"Version": version, "Instance": "i-3"}
-    text = format_status_text(gather({5: LEADS}, {5: FOLLOWS}, {65: old | crash, 5: old | FOLLOWS}))
-    assert "degraded" in text and "`zkboot logs --instance i-3` says why" in text
-
-
 @pytest.mark.parametrize(("sent_since_start", "dead"), [({}, "i-2"), ({100: ALONE}, "i-1, i-2")])
 def test_a_host_that_was_just_started_is_not_offered_for_termination(sent_since_start: Sent, dead: str) -> None:
     started = TERMINATING | {"booting_since": NOW - 150}
@@ -310,6 +254,37 @@ def test_a_group_that_has_shrunk_since_the_last_report_is_not_called_down() -> N
     facts = gather({120: FOLLOWS}, i2=gone, i3=gone)
     assert format_status_text(facts).splitlines()[-1].startswith("down")
     assert format_status_text(facts._replace(desired=1)).splitlines()[-1].startswith("unknown")
+
+
+@pytest.mark.parametrize(("last_word", "health"), [({}, "down"), ({"Reason": "waiting: its disk is damaged"}, "unknown")])
+def test_a_member_that_cannot_report_its_configuration_may_be_the_only_voter(last_word: dict[str, str], health: str) -> None:
+    """The reports still have three voters, and the capacity is 3 again. But i-1 may have served alone since."""
+    facts = gather({60: FOLLOWS | last_word}, {70: FOLLOWS, 5: ALONE}, i3={"state": "terminated"})
+    assert format_status_text(facts).splitlines()[-1].startswith(health)
+
+
+@pytest.mark.parametrize(("state", "health"), [("running", "unknown"), ("stopped", "down")])
+def test_members_outside_the_groups_may_be_a_quorum_while_they_run(state: str, health: str) -> None:
+    facts = gather({5: ALONE}, i2={"state": "terminated"}, i3={"state": "terminated"})
+    text = format_status_text(facts._replace(members_outside_groups={"i-2": state, "i-3": state}))
+    assert text.splitlines()[-1].startswith(health)
+
+
+def test_more_instances_than_desired_may_serve() -> None:
+    text = format_status_text(gather({5: LEADS}, {5: FOLLOWS}, {5: FOLLOWS})._replace(desired=2))
+    assert "3 of 3 instances are known to serve, and the desired capacity is 2" in text.splitlines()[-1]
+
+
+def test_only_a_person_ends_the_wait_for_two_pasts(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(rollout_wait, "POLL_INTERVAL_SECONDS", 0)
+    well = gather({5: LEADS}, {5: FOLLOWS}, {5: FOLLOWS})
+    stale = gather({5: LEADS | {"Notices": {"ForkedStream": "words"}}}, {5: FOLLOWS}, {5: FOLLOWS})
+    forked = stale._replace(is_forked=True)
+    with pytest.raises(Halted, match=r"has two pasts.*`zkboot reseed.*`zkboot restore"):
+        rollout_wait.wait_until_settled(iter([forked] * 3).__next__, print, 3600)
+    chosen = forked._replace(commands_in_preparation=("restore on i-1",))
+    looks = iter([forked, chosen, chosen, stale, stale, well, well])
+    assert rollout_wait.wait_until_settled(looks.__next__, print, 3600) == well
 
 
 @pytest.mark.parametrize(("row", "health"), [("await_seed", "unknown"), ("await_election", "down")])
@@ -387,7 +362,7 @@ def test_no_backup_is_told_only_if_the_bucket_was_read(is_listed: bool, tmp_path
     monkeypatch.setattr(recovery_facts, "find_commands_in_preparation", lambda *_: ())
     settings = Settings("demo", Aws("bucket"), node=Node(state_dir=str(tmp_path), run_dir=str(tmp_path)))
     age_file.write_newest_backup(str(tmp_path), age_file.NewestBackup(None, 0, 0))
-    without_backup = LEADS | {"BackupAge": 5} | dict(metrics_collector._collect_findings(settings, {}))
+    without_backup = LEADS | {"BackupAge": 5} | dict(metrics_collector._collect_findings(settings, {}, {}))
     facts = cluster_facts._add_recovery_facts(settings, Mock(), gather({5: without_backup}))
     assert ("no complete, verified backup" in format_status_text(facts)) == is_listed
 

@@ -21,6 +21,7 @@ from zkboot.backup.manifest import (
 )
 from zkboot.backup.repository import BackupRepository
 from zkboot.backup.store import ObjectListing
+from zkboot.errors import AccessDenied
 from zkboot.model import ClusterIdentity, Unknown
 from zkboot.restore import stream_continuity
 from zkboot.restore.stream_continuity import StreamExtent
@@ -201,3 +202,22 @@ def test_the_list_does_not_look_for_the_stream_of_an_import() -> None:
     )
     own, imported = map(json.loads, backup_listing.format_listing_as_json(listed).splitlines())
     assert own["stream"]["gap"] is None and "stream" not in imported
+
+
+def test_whoever_may_only_list_the_stream_sees_its_extent() -> None:
+    class BucketOfViewer(Bucket):
+        def get(self, key: str) -> bytes | None:
+            if key.startswith("streams/"):
+                raise AccessDenied(f"s3:GetObject on {key}: AccessDenied")
+            return super().get(key)
+
+    def find_extent(*written: tuple[int, int, int, float], may_lack_read_access: bool = True) -> Any:
+        bucket = BucketOfViewer(*written)
+        bucket.add_backup(7200)
+        repository = make_repository(bucket, "backups/orders/")
+        return stream_continuity.find_extent_after_newest_backup(repository, repository.list_backups(), may_lack_read_access)
+
+    assert "to 0x14, 9.0 s ago (by the bucket's listing" in find_extent((5, 20, 1, 9.0)).format_status_line()
+    assert find_extent((5, 20, 1, 900.0), (30, 40, 1, 800.0))[:3] == (20, 900.0, 30)
+    with pytest.raises(AccessDenied):
+        find_extent((5, 20, 1, 9.0), may_lack_read_access=False)
