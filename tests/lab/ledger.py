@@ -1,5 +1,6 @@
 """A client that writes all the time and remembers every acknowledged write. At the end it reads all of them back."""
 
+import json
 import threading
 import time
 from collections.abc import Iterator
@@ -12,6 +13,7 @@ from kazoo.client import KazooClient
 from kazoo.exceptions import KazooException, NoNodeError
 from kazoo.handlers.threading import KazooTimeoutError
 from kazoo.retry import KazooRetry
+from moto.s3.exceptions import MissingBucket
 
 from tests.lab.ensemble import QUIET_LOGGER
 from tests.lab.errors import ConditionTimeout, LabError
@@ -50,7 +52,7 @@ class Ledger:
 
     Each write creates /ledger/NAME/NUMBER, with both as the value. The client follows the group's living machines.
     If the block ends without an error, the ledger reads everything back. It raises LabError if it cannot read (an unread write is
-    not a lost write).
+    not a lost write), and AssertionError if writes are lost in a recovery of which zkboot says that nothing was lost.
     `earlier` holds the ledgers that the same ensemble had before. Their writes are checked again, and this ledger is added to the
     list. For an ensemble on slow machines, `slower` multiplies the client's time limits.
     """
@@ -68,6 +70,7 @@ class Ledger:
         self.name = f"{time.time_ns():x}"
         self.report: LedgerReport | None = None
         self.kept: set[int] = set()  # the numbers of the writes that the last check found
+        self._first_record: dict[str, Any] = {}
         self._earlier = earlier if earlier is not None else []
         self._group = group
         self._options = group.client_options
@@ -84,6 +87,7 @@ class Ledger:
         self._thread = threading.Thread(target=self._write, daemon=True)
 
     def __enter__(self) -> "Ledger":
+        self._first_record = self._read_record()
         self._thread.start()
         return self
 
@@ -99,6 +103,9 @@ class Ledger:
             self.kept = set(self._acknowledged) - set(lost)
             self._earlier.append(self)
             self.report = self._account(lost, lost_since, ended)
+            assert not (lost and self._is_recovery_called_lossless()), (
+                f"{len(lost)} acknowledged writes are lost, and zkboot says that nothing was lost"
+            )
 
     @property
     def acknowledged(self) -> int:
@@ -266,6 +273,21 @@ class Ledger:
         gone = self.kept - present
         self.kept -= gone
         return len(gone)
+
+    def _read_record(self) -> dict[str, Any]:
+        plan = self._group.plan
+        key = f"control/{plan.cluster}/record.json"
+        with suppress(MissingBucket, KeyError, ValueError):  # a test may have deleted or spoilt the record
+            return dict(json.loads(self._group.region.objects(key, plan.bucket)[key]))
+        return {}
+
+    def _is_recovery_called_lossless(self) -> bool:
+        """Whether generations have begun since the ledger's beginning, and the record names a loss for none of them."""
+        first, last = self._first_record, self._read_record()
+        if not first or first["cluster_id"] != last.get("cluster_id") or first["generation"] == last["generation"]:
+            return False
+        has_loss = any(loss["generation"] > first["generation"] for loss in last.get("losses", ()))
+        return bool((last.get("origin") or {}).get("whole")) and not has_loss
 
     def when(self, number: int) -> float:
         """Return when this write was acknowledged, in seconds since the beginning."""

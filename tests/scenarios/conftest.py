@@ -10,6 +10,7 @@ from tests.lab.group import Group
 from tests.lab.region import Region
 from tests.lab.settings import ALLOW_LOSS
 from tests.lab.stage import Stage
+from tests.scenarios.last_question import LastQuestion
 
 
 @pytest.fixture(scope="package", autouse=True)
@@ -43,6 +44,18 @@ def pytest_collection_modifyitems(items: list[Any]) -> None:
         here = [item for item in items if item.path.parent == folder]
         ordered = iter(sorted(here, key=lambda item: ("zk" not in item.fixturenames, "lossy_zk" not in item.fixturenames)))
         items[:] = [next(ordered) if item.path.parent == folder else item for item in items]
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_pyfunc_call(pyfuncitem: Any) -> Any:
+    """End each story that has changed the members with the question whether the bucket has every write."""
+    given = [value.region if isinstance(value, Group) else value for value in pyfuncitem.funcargs.values()]
+    region = next((value for value in given if isinstance(value, Region)), None)
+    question = LastQuestion(region) if region else None
+    result = yield
+    if question:
+        question.ask_changed_groups()
+    return result
 
 
 @pytest.hookimpl(wrapper=True)

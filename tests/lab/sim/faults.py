@@ -27,6 +27,7 @@ class Faults:
         self.random = random.Random(f"chaos {seed}")
         self.two_versions = self.late_disks = self.orderly = self.gray = self.dead_hosts = False
         self.port_probes = True
+        self.swapped_volumes = 0  # so many volumes have yet to come back, each with a power cut
         self.hangs: random.Random | None = None  # some failed hosts hang when they are stopped or terminated
         self.wishes: random.Random | None = None  # each new instance has another setting zookeeper.tls
 
@@ -117,9 +118,11 @@ class Faults:
         """Attach a wrong, empty volume for a while."""
         for node in self.power_cut():
             held = node.take_volume()
+            self.swapped_volumes += 1
             self.sim.after(self.random.choice((8.0, 30.0, 45.0)), partial(self.swap_back, node, held))
 
     def swap_back(self, node: Node, held: dict[str, object]) -> None:
+        self.swapped_volumes -= 1
         if node.gone:
             return
         self.sim.power_off(node)

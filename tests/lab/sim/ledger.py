@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from tests.lab.sim.files import REWOUND, Files, client_writes
 from zkboot.model import ClusterIdentity, ClusterRecord, GenerationState, majority_of
+from zkboot.policy import lost_periods
 from zkboot.record import store as records
 
 if TYPE_CHECKING:
@@ -42,6 +43,7 @@ class Ledger:
         self.last_outage_at = 0.0  # when the clients last found no leader
         self._number = 0
         self._served = 0  # the last generation that has acknowledged a write
+        self._inherited: set[int] = set()  # the acknowledged writes with which that generation began
         self._restoring = 0  # the generation in which an operator restores a backup
         self._required: dict[int, set[int]] = {}  # by generation: the writes that ensemble.require_lossless demands
 
@@ -74,7 +76,8 @@ class Ledger:
         identity = leader.files.generation.identity if leader.files.generation else None
         self.acknowledged[self._number] = Write(self._number, self._sim.now, identity.generation if identity else 0, zxid)
         if identity is not None and identity.generation > self._served:
-            self._served = identity.generation
+            self._expect_true_proof(leader.files)
+            self._served, self._inherited = identity.generation, client_writes(leader.files.log or []) & self.acknowledged.keys()
             self._expect_accepted(leader.files)
             self._expect_sessions_ended(leader.files)
             if lost := sorted(self._required.get(identity.generation, set()) - client_writes(leader.files.log or [])):
@@ -84,6 +87,15 @@ class Ledger:
         if files.zxid < self.seen_zxid:
             # A server refuses a client that has seen a newer zxid ("client must try another server").
             self.broken(f"clients have seen {self.seen_zxid:#x} and are refused by a leader at {files.zxid:#x}")
+
+    def _expect_true_proof(self, files: Files) -> None:
+        """Check a generation's first write: unless the record tells of a loss, the generation has all that the last one had."""
+        record = self.record
+        if record is None or any(loss.generation > self._served for loss in lost_periods.list_data_losses(record)):
+            return
+        had = self._inherited | {write.number for write in self.acknowledged.values() if write.generation == self._served}
+        if record.origin and (lost := sorted(had - client_writes(files.log or []))):
+            self.broken(f"generation {record.generation} lacks writes, and zkboot says that nothing was lost: {lost[:5]}")
 
     def _expect_sessions_ended(self, files: Files) -> None:
         """Check a generation's first write: if an acknowledged write is missing, no session from that time may be left."""

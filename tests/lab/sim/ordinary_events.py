@@ -4,7 +4,7 @@ from contextlib import closing
 from functools import partial
 from random import Random
 
-from tests.lab.sim import backups, streams
+from tests.lab.sim import backups, last_termination, streams
 from tests.lab.sim.engine import FaultOdds
 from tests.lab.sim.node import Node
 from tests.lab.sim.simulation import Simulation
@@ -96,4 +96,6 @@ def find_failure(seed: int) -> str:
         has_healed = sim.run(HEALING_SECONDS, sim.settled)
         sim.ledger.excused.clear()
         sim.ledger.check()
+        if has_healed:
+            last_termination.terminate_all_and_judge(sim, seed)
         return "" if has_healed and not sim.ledger.found else "\n".join(sim.story)

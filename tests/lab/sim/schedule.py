@@ -2,7 +2,7 @@
 
 A group of some size meets faults for a while. Then comes a quiet time in which all nodes must recover by themselves.
 In some schedules, a standoff takes the place of the passing faults (`standoffs.py`), and in some a bad change and
-its rollback do (`bad_changes.py`).
+its rollback do (`bad_changes.py`). At the end, all members are terminated in order (`last_termination.py`).
 """
 
 import math
@@ -10,7 +10,7 @@ import random
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from tests.lab.sim import backups, bad_changes, standoffs, streams
+from tests.lab.sim import backups, bad_changes, last_termination, standoffs, streams
 from tests.lab.sim.advice_judge import NOTICE_SECONDS
 from tests.lab.sim.engine import FaultOdds
 from tests.lab.sim.faults import Faults
@@ -78,6 +78,7 @@ PARTS = (
     "port probes",
     *standoffs.PARTS,
     *bad_changes.PARTS,
+    last_termination.LAST_TERMINATION,
 )
 
 
@@ -104,6 +105,7 @@ class Schedule:
     def __init__(self, sim: Simulation, operator: HastyOperator, seed: int, left_out: frozenset[str]) -> None:
         self.sim, self.operator, self.seed, self.left_out = sim, operator, seed, left_out
         self.faults = Faults(sim, seed)
+        self._is_operator_there = True
 
     def play(self) -> None:
         # These strings are part of each seed. Other strings would give other schedules.
@@ -196,6 +198,8 @@ class Schedule:
         Force a termination that hangs. Bring back the host of a seed that Auto Scaling has never called unhealthy.
         Call silent members unhealthy if no stream shows a replacement that they do not serve.
         """
+        if not self._is_operator_there:
+            return
         for node in self.sim.living():
             self.sim.interrupt(node)
         record, up = self.sim.ledger.record, [n for n in self.sim.living() if n.up and not n.commanded]
@@ -220,6 +224,17 @@ class Schedule:
             if machine.state == "shutting-down" and machine.ended == math.inf:
                 self.sim.fleet.terminate(machine, force=True)
         self.sim.after(7.0, self.follow_operator_advice)
+
+    def end_in_order(self) -> None:
+        """Terminate all members, if the manual promises that nothing is lost then: the stream is on, and the disks are sound."""
+        sim = self.sim
+        if sim.settings.backup.stream == "off" or last_termination.LAST_TERMINATION in self.left_out:
+            return
+        sim.run(RECOVERY_TIMEOUT_SECONDS, lambda: not self.faults.swapped_volumes and sim.settled())
+        last_termination.make_due_backup(sim)
+        if sim.settled() and not any(node.files.damaged for node in sim.living()):
+            self._is_operator_there = False
+            last_termination.terminate_all_and_judge(sim, self.seed)
 
 
 def waits_without_stream(node: Node) -> bool:
@@ -258,16 +273,10 @@ def run(seed: int, left_out: frozenset[str] = frozenset(), loss: str = "") -> Ou
         elif settled:
             sim.ledger.check()
         ledger = sim.ledger
-        return Outcome(
-            seed,
-            tuple(ledger.found),
-            halted,
-            took,
-            len(ledger.acknowledged),
-            len(ledger.excused),
-            ledger.record.generation if ledger.record else 0,
-            tuple(sim.story),
-        )
+        counts = len(ledger.acknowledged), len(ledger.excused), ledger.record.generation if ledger.record else 0
+        if sim.settled() and not ledger.found and not loss:
+            played.end_in_order()
+        return Outcome(seed, tuple(ledger.found), halted, took, *counts, tuple(sim.story))
     finally:
         sim.close()
 

@@ -76,6 +76,7 @@ class Simulation(Scheduler):
         self.cycle_ended: Callable[[Node, cycle.CycleResult | None], None] = lambda node, result: None
         self.islands: dict[str, int] = {}  # address -> island; only addresses on the same island reach each other
         self.refusing_sessions: set[str] = set()  # the addresses whose servers give no session once they are members
+        self.never_booting: set[str] = set()  # the instances that the end of an earlier power cut does not boot
         self.current: Node | None = None
         self.script: Callable[[Node, str], None] | None = None
         self.backups = Backups(self)
@@ -107,7 +108,7 @@ class Simulation(Scheduler):
         self.power_off(node)
 
     def boot(self, node: Node) -> None:
-        if node.up or node.gone or node.machine.host_failed:
+        if node.up or node.gone or node.machine.host_failed or node.id in self.never_booting:
             return
         self.before_node_changes()
         node.up, node.boots, node.booted = True, node.boots + 1, self.now

@@ -81,7 +81,7 @@ def test_status_must_tell_of_a_loss_also_after_a_later_generation() -> None:
 def test_the_first_hundred_seeds_draw_each_event_and_can_be_named_by_hand() -> None:
     sequences = [draw.drawn(seed) for seed in range(1, 101)]
     assert {step.event for one in sequences for step in one.steps} == set(EVENTS) - {"wait"}
-    assert sum(COPY in one.needs for one in sequences) == 50 and {one.size for one in sequences} == {1, 3, 4, 5}
+    assert sum(COPY in one.needs for one in sequences) == 50 and {one.size for one in sequences} == {1, 2, 3, 4, 5}
     assert {len(one.steps) for one in sequences} == {2, 3, 4}
     assert [draw.named(one.seed, str(one)) for one in sequences] == sequences
 

@@ -12,6 +12,7 @@ SLOW = (
     "joining/process killed/leader",  # a real fault during a join
 )
 LONG = (
+    *(f"{size} last-termination one-replaced:joining" for size in ("alone", "pair", "five")),
     "alone move:serving move-back",
     "alone rehearsal:serving copy-late:serving region-lost",
     "alone scaled-to-zero copy-refused:serving move",  # the copy proves only the earlier stop

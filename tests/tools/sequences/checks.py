@@ -9,18 +9,21 @@ from pathlib import Path
 
 from tests.lab.laptop import CLUSTER
 from tests.lab.machines import Machine
-from tests.tools.sequences import model
+from tests.lab.recoverability import why_successors_would_fail
+from tests.tools.sequences import events, model
 from tests.tools.sequences.client import Connection
 from tests.tools.sequences.copies import is_marked
 from tests.tools.sequences.events import SOON, at_once
-from tests.tools.sequences.operator import PROOF_IS_MISSING, Advice, read
-from tests.tools.sequences.scene import Scene, voters_of
+from tests.tools.sequences.operator import PROOF_IS_MISSING, Advice, back_up, read, settle
+from tests.tools.sequences.scene import LONG, Scene, voters_of
 from tests.tools.sequences.znodes import Tree
 from zkboot.stream import fork_markers
 
 # Words in the halts that the manual allows while the bucket is whole
 ONLY_VOTER_IS_STUCK = "is stuck, and no other voter"
 COPY_HAS_MORE = "the copy has the newest data"
+
+BACKUP_AFTER_GAP = 180.0  # seconds until zkboot is sure of a gap, has begun a backup, and has ended it
 
 
 def of_strength(scene: Scene) -> Iterator[str]:
@@ -34,6 +37,30 @@ def of_strength(scene: Scene) -> Iterator[str]:
     scene.writer.go_on()
     if not scene.within(2 * SOON, lambda: scene.writer.acknowledged > before + 2):
         yield f"after all, {len(failing)} of {scene.size} instances fail, and nobody can write: there are {voters} voters"
+
+
+def of_bucket(scene: Scene) -> Iterator[str]:
+    """The bucket and the members' log tails must have every write, at the latest after the backup that follows a gap."""
+    if scene.bucket_was_deleted:  # the manual then asks the operator for a new backup
+        scene.within(LONG, lambda: back_up(scene))
+    if not scene.within(BACKUP_AFTER_GAP, lambda: not why_successors_would_fail(scene.zk)) and (
+        why := why_successors_would_fail(scene.zk)
+    ):
+        yield f"if all members were now terminated in order, their successors would fail: {why}"
+
+
+def of_last_termination(scene: Scene) -> Iterator[str]:
+    """All members are terminated in order. Their successors must serve by themselves, and the model judges their tree."""
+    generation, members = scene.generation, scene.living
+    scene.tell("the last check: all members are terminated in order")
+    scene.writer.go_on()
+    events.terminate(scene, members)
+    scene.within(LONG, lambda: not any(machine.on for machine in members))
+    typed = settle(scene)
+    scene.writer.rest()
+    yield from (f"after the last termination, it does not go on by itself: {advice.message}" for advice in typed)
+    if not all(one.whole for one in scene.history().generations[generation:]):
+        yield "after the last termination, the new generation may lack writes"
 
 
 def of_members(scene: Scene) -> Iterator[str]:

@@ -15,9 +15,10 @@ MOMENTS = {
     "joining": "when a new member has started its server",
     "done": "when the operator's command has ended, and writes are acknowledged",
 }
-SIZES = {"alone": 1, "spare": 4, "five": 5}
+SIZES = {"alone": 1, "pair": 2, "spare": 4, "five": 5}
 WORDS = {
     "alone": "the ensemble has one member, not three",
+    "pair": "it has two voters",
     "spare": "it has three voters and a spare",
     "five": "it has five voters",
     "observers": "a second group has an observer",
@@ -27,6 +28,7 @@ WORDS = {
     "acls": "ACLs change while the servers write their last snapshot before the first backup",
     "containers": "every second write is a container of go-zookeeper, so the digests never match",
     "idle": "nothing is written from the first event until the ensemble is whole",
+    "last-termination": "when all is checked, all members are terminated in order",
     "applications": "applications use locks, queues and elections meanwhile; members speak TLS, and die silently",
 }
 CLIENTS = {"acls": 0.5, "containers": 0.3}  # the share of the drawn sequences that have this word
@@ -113,11 +115,12 @@ def drawn(seed: int) -> Sequence:
     """The events take turns, so that a hundred seeds draw each. Those of the copy have the even seeds."""
     choose, with_copy = random.Random(seed), seed % 2 == 0
     turns = [name for name, event in EVENTS.items() if event.weight and (events.COPY in event.needs) == with_copy]
-    ensembles = {"": 7, "alone": 10 if with_copy else 3, "five": 3, "spare": 1, "observers": 2}
+    ensembles = {"": 7, "alone": 10 if with_copy else 3, "pair": 2, "five": 3, "spare": 1, "observers": 2}
     while True:
         words = {*choose.choices(list(ensembles), list(ensembles.values())), choose.choice(("", "late"))}
         words |= {word for word, share in CLIENTS.items() if choose.random() < share}
         words |= {"lossy"} if seed % 5 < 2 else set()
+        words |= {"last-termination"} if seed % 3 == 1 else set()
         sequence = Sequence(seed, (), frozenset(words - {""} | ({"plain"} if seed % 6 == 0 else set())))
         for _ in range(choose.choice((2, 2, 3, 3, 4))):
             name = following(sequence, choose, with_copy)

@@ -211,6 +211,16 @@ def shut_down(scene: Scene, machines: Struck, how: Callable[[Machine], None]) ->
 # What operators do
 
 
+@event("one-replaced", weight=2)
+def replaced(scene: Scene, struck: Struck) -> End:
+    """The command of "Reboot or replace instances" in docs/operations.md. The member hands its data over before it leaves."""
+    for machine in struck:
+        if scene.region.lifecycle(machine) == "InService":
+            scene.note_gone([machine])
+            scene.region.take(machine)
+    return None
+
+
 @event("scaled", fewest=3)
 def scaled(scene: Scene, struck: Struck) -> End:
     scene.scale(3 if scene.size > 3 else 5)

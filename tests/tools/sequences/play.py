@@ -142,7 +142,9 @@ def judged(scene: Scene, sequence: Sequence) -> str:
         scene.writer.rest()
         if not found:
             found += [*checks.of_members(scene), *checks.of_certificates(scene), *checks.of_words(scene, scene.history(), typed)]
-            found += checks.of_marks(scene)
+            found += [*checks.of_marks(scene), *checks.of_bucket(scene)]
+        if not found and "last-termination" in sequence.words:
+            found += checks.of_last_termination(scene)
         if len(scene.living) >= scene.size and all(scene.modes().values()):
             found += checks.of_strength(scene)
     history = scene.history()
