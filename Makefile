@@ -96,7 +96,7 @@ SELECTS = $(filter -k% -m%,$(ARGS))
 CORE_TESTS = $(shell grep '^tests/' tests/core.txt)
 
 .PHONY: test
-test: with-servers ## Lint, then run the core tests (five minutes); pytest gets ARGS: "-k NAME" selects from all suites, "-n 0" runs one at a time
+test: with-servers ## Lint, then run the core tests; pytest gets ARGS: "-k NAME" selects from all suites, "-n 0" runs one at a time
 	@$(MAKE) lint
 	@$(PYTEST) $(if $(SELECTS),tests --suite-times,$(CORE_TESTS)) -m "not slow and not long" $(ARGS)
 	@$(if $(SELECTS),,echo 'These were the core tests. `make test-all` also runs the rest, as CI does (root, one to two hours).')
