@@ -39,19 +39,26 @@ Hooks
 - Guess: the termination hook runs after an abandoned launch, because "Lifecycle hook availability" names no such exception.
   `termination_hook_after_abandon = False` gives the opposite, and so does ZKBOOT_LAB_ABANDON_SKIPS_HOOK=1 in the environment.
 - Guess: the termination hook also waits, in vain, for an instance that is already terminated.
+- Guess: the termination hook goes on waiting if its instance is stopped. `stop_ends_hook` gives the opposite.
 - A deleted hook ends with ABANDON for launching instances, and with CONTINUE for terminating ones (API: DeleteLifecycleHook).
 - The instance's metadata names the state that it is heading for, InService or Terminated ("Retrieve the target lifecycle state
   through instance metadata"). Guess: the value is there at boot, and changes as soon as any termination begins, also that of an
   abandoned launch. `stale_metadata` gives the opposite.
 
 Health
-- Auto Scaling replaces an instance in service that is stopped or terminated, fails EC2's status checks, or was set unhealthy
-  ("Health checks for Auto Scaling instances"). The lab takes the grace period to be over, and checks no data volume.
+- Auto Scaling replaces an instance in service that is stopping, stopped or terminated, fails EC2's status checks, or was set
+  unhealthy ("Health checks for Auto Scaling instances"). The lab takes the grace period to be over, and checks no data volume.
+- While `HealthCheck` is suspended, no instance is marked unhealthy. While `ReplaceUnhealthy` is suspended, no marked instance is
+  replaced ("Suspend and resume a process for an Auto Scaling group"). Guess: a replacement that has begun goes on.
+- With the account setting `launchBeforeTerminate` (`launch_before_terminate`), an unhealthy instance that still runs stays in
+  service until one more instance is in service (the guide's page on that setting, of 2026). Guess: one at a time.
 - The checks begin when an instance is in service ("How lifecycle hooks work"). Guess: an instance that dies in Pending:Wait
   therefore counts as capacity until its hook ends.
 - Instances that fail the status checks are replaced one at a time, the next one only when the successor is in service ("How
   Amazon EC2 Auto Scaling minimizes downtime"). Guess: all are called unhealthy at once; `marks_late` gives the opposite.
   Guess: a stop and a start repair the host, also during the termination hook.
+- EC2's status checks fail for an instance after `fail`, and for a running instance whose machine is off. Auto Scaling notices
+  only the first kind, so that a scenario can cut the power without causing a replacement.
 """
 
 import math
@@ -69,6 +76,7 @@ from moto.ec2.models.instances import Instance
 from moto.ec2.utils import convert_tag_spec
 
 from tests.lab.autoscaling_zones import emptiest_zones, fullest_zones, is_unbalanced
+from tests.lab.machines import Machine
 from tests.lab.refresh import ACTIVE_STATUSES, InstanceRefresh
 from tests.lab.spot import purchase_options
 
@@ -84,7 +92,7 @@ FAILED_HEALTH_CHECK = (
     "an instance was taken out of service in response to an EC2 health check that indicated it had been terminated or stopped."
 )
 RUNNING_STATES = ("pending", "running")
-FAILED_STATES = ("stopped", "terminated")
+FAILED_STATES = ("stopping", "stopped", "terminated")
 EC2_STATE_CODES = {"pending": 0, "running": 16, "shutting-down": 32, "terminated": 48, "stopping": 64, "stopped": 80}
 
 
@@ -99,7 +107,8 @@ class AutoScaling:
     """The controller of every Auto Scaling group in one region of the lab.
 
     `power_on(instance, group)` boots a machine. `power_off(instance)` shuts a machine down and returns when none of its processes
-    runs. `tell(sentence)` receives each event. In `full_zones`, EC2 has no capacity. In `lost_zones`, nothing is launched.
+    runs. `tell(sentence)` receives each event, and `machines` has the machines by instance id. In `full_zones`, EC2 has no
+    capacity. In `lost_zones`, nothing is launched.
     """
 
     def __init__(
@@ -108,11 +117,13 @@ class AutoScaling:
         power_on: Callable[[Instance, FakeAutoScalingGroup], None],
         power_off: Callable[[Instance], None],
         tell: Callable[[str], None],
+        machines: Mapping[str, Machine],
     ) -> None:
         self.account = account
         self.power_on = power_on
         self.power_off = power_off
         self.tell = tell
+        self.machines = machines
         self.reused = ""  # the next launch gets this address, if it is free
         self.full_zones: set[str] = set()
         self.lost_zones: set[str] = set()
@@ -120,6 +131,8 @@ class AutoScaling:
         self.launch_retry_seconds = 1.0  # seconds after a launch that failed
         self.refresh_ignores_zones = False  # a refresh launches without regard to the instances that it will terminate
         self.marks_late = False
+        self.launch_before_terminate = False
+        self.stop_ends_hook = False
         self.termination_hook_after_abandon = os.environ.get(ABANDON_SKIPS_HOOK_VARIABLE) != "1"
         self.stale_metadata: set[str] = set()  # the instances whose metadata does not show their termination
         self.hanging: set[str] = set()  # the instances whose stop or termination must be forced
@@ -132,6 +145,7 @@ class AutoScaling:
         self._versions: dict[str, int] = {}  # instance id -> the version of the launch template that it was launched from
         self._waits: dict[str, dict[str, HookWait]] = {}  # instance id -> hook name -> wait
         self._impaired: set[str] = set()  # the instances that fail EC2's status checks
+        self._left_failed_hosts: set[str] = set()  # the instances that were stopped on a failed host, and not started yet
         self._hung_terminations: dict[str, Callable[[], None]] = {}  # instance id -> the rest of its termination
         self._used: set[str] = set()  # every address that an instance ever had
         self._failed: dict[tuple[str, str], float] = {}  # region and group -> when (monotonic) its last launch failed
@@ -234,10 +248,35 @@ class AutoScaling:
             self._impaired.add(instance_id)
         self.wake_controller()
 
+    def is_impaired(self, instance: Instance) -> bool:
+        """Return whether EC2's status checks fail for this instance."""
+        machine = self.machines.get(instance.id)
+        has_no_power = machine is not None and not machine.on
+        return instance.state == "running" and (instance.id in self._impaired or has_no_power)
+
+    def handle_stop_call(self, instance: Instance) -> bool:
+        """Handle StopInstances, and return whether the rest is left to moto."""
+        with self.lock:
+            state = self.state_of(instance.id)
+            if self.stop_ends_hook and state and state.lifecycle_state == "Terminating:Wait":
+                self.tell(f"{instance.id}: the stop ends its termination hook")
+                self._waits[instance.id].clear()
+            if instance.id in self.hanging:
+                set_instance_state(instance, "stopping")
+            elif self.is_impaired(instance):
+                self._left_failed_hosts.add(instance.id)
+                self.stop(instance, self.machines[instance.id].shut_down)
+            else:
+                return True
+        return False
+
     def move_to_sound_host(self, instance_id: str) -> None:
         """Handle StartInstances. Auto Scaling does not take back a termination that it has begun."""
         with self.lock:
             self._impaired.discard(instance_id)
+            if instance_id in self._left_failed_hosts:
+                self._left_failed_hosts.remove(instance_id)
+                self.machines[instance_id].power_on()
 
     def force(self, instance_id: str) -> None:
         """Handle the parameter Force of StopInstances and TerminateInstances."""
@@ -325,7 +364,7 @@ class AutoScaling:
         if refresh:
             refresh.look(staying)
         surplus = refresh.surplus(staying) if refresh and refresh.status in ACTIVE_STATUSES else self._needs_rebalancing(group)
-        wanted = group.desired_capacity + surplus
+        wanted = group.desired_capacity + (surplus or any(map(self._awaits_successor, staying)))
         for _ in range(len(staying) - wanted):
             victim = self._victim(staying)
             if victim is None:
@@ -343,7 +382,7 @@ class AutoScaling:
     def _needs_rebalancing(self, group: FakeAutoScalingGroup) -> bool:
         """Return whether the group needs one instance more, to even out its zones."""
         serving = zones_of([state for state in group.instance_states if state.lifecycle_state == "InService"])
-        if len(serving) != group.desired_capacity or "AZRebalance" in str(group.suspended_processes):
+        if len(serving) != group.desired_capacity or is_suspended(group, "AZRebalance"):
             return False
         return len(serving) > 1 and is_unbalanced(serving, self._subnets(group))
 
@@ -358,15 +397,24 @@ class AutoScaling:
         if state.lifecycle_state != "InService":
             return
         group = state.auto_scaling_group
-        complete = [sibling.lifecycle_state for sibling in group.instance_states].count("InService") >= group.desired_capacity
-        if state.instance.state in FAILED_STATES or state.instance.id in self._impaired:
-            has_turn = state.instance.state in FAILED_STATES or complete
-            if has_turn or not self.marks_late:
-                state.health_status = "Unhealthy"
-            if has_turn:
-                self._end(state, FAILED_HEALTH_CHECK)
-        elif state.health_status == "Unhealthy":
-            self._end(state, "an instance was taken out of service in response to a user health-check.")
+        surplus = [sibling.lifecycle_state for sibling in group.instance_states].count("InService") - group.desired_capacity
+        is_off, is_impaired = state.instance.state in FAILED_STATES, state.instance.id in self._impaired
+        has_turn = is_off or not is_impaired or surplus >= 0
+        if (is_off or is_impaired) and (has_turn or not self.marks_late) and not is_suspended(group, "HealthCheck"):
+            state.health_status = "Unhealthy"
+        if state.health_status != "Unhealthy" or is_suspended(group, "ReplaceUnhealthy"):
+            return
+        if surplus > 0 if self._awaits_successor(state) else has_turn:
+            by_user = "an instance was taken out of service in response to a user health-check."
+            self._end(state, FAILED_HEALTH_CHECK if is_off or is_impaired else by_user)
+
+    def _awaits_successor(self, state: InstanceState) -> bool:
+        """Return whether the account setting keeps this unhealthy instance until one more instance is in service."""
+        return (
+            self.launch_before_terminate
+            and (state.lifecycle_state, state.health_status, state.instance.state) == ("InService", "Unhealthy", "running")
+            and not is_suspended(state.auto_scaling_group, "ReplaceUnhealthy")
+        )
 
     def _check_deadlines(self, state: InstanceState) -> None:
         for hook, wait in list(self._waits.get(state.instance.id, {}).items()):
@@ -561,8 +609,10 @@ class AutoScaling:
 
         def end() -> None:
             shut_down()
-            set_instance_state(instance, "stopped")
-            self.tell(f"{instance.id} is stopped")
+            with self.lock:
+                if instance.state == "stopping":  # or else it was terminated meanwhile
+                    set_instance_state(instance, "stopped")
+                    self.tell(f"{instance.id} is stopped")
 
         self._in_background(end)
 
@@ -575,6 +625,10 @@ class AutoScaling:
 def global_timeout_seconds(heartbeat_timeout: float) -> float:
     """Return GlobalTimeout, in seconds ("LifecycleHook" in the API reference)."""
     return min(MAX_HOOK_WAIT_SECONDS, MAX_HEARTBEAT_TIMEOUTS * heartbeat_timeout)
+
+
+def is_suspended(group: FakeAutoScalingGroup, process: str) -> bool:
+    return any(suspended["ProcessName"] == process for suspended in group.suspended_processes)
 
 
 def non_terminating_instances(group: FakeAutoScalingGroup) -> list[InstanceState]:

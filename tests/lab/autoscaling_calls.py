@@ -14,7 +14,7 @@ from moto.ec2.exceptions import EC2ClientError
 from moto.ec2.models.instances import Instance, InstanceBackend
 from moto.ec2.responses import EC2Response
 
-from tests.lab.autoscaling import AutoScaling, global_timeout_seconds, set_instance_state
+from tests.lab.autoscaling import AutoScaling, global_timeout_seconds
 
 
 @contextmanager
@@ -133,7 +133,7 @@ def patch_moto_autoscaling(controller: AutoScaling) -> Iterator[None]:
 
 
 def calls_for_failed_hosts(controller: AutoScaling) -> list[tuple[Any, str, Any]]:
-    """Return the replacements of EC2's calls that stop, start or force an instance."""
+    """Return the replacements of EC2's calls that stop, start, force or check an instance."""
     stop, start = InstanceBackend.stop_instances, InstanceBackend.start_instances
 
     def with_force(call: Callable[[Any], ActionResult]) -> Callable[[Any], ActionResult]:
@@ -146,11 +146,11 @@ def calls_for_failed_hosts(controller: AutoScaling) -> list[tuple[Any, str, Any]
         return forced
 
     def stopped(backend: InstanceBackend, instance_ids: list[str]) -> list[Any]:
-        hanging = backend.get_multi_instances_by_id([one for one in instance_ids if one in controller.hanging])
-        answers = [(instance, type(instance._state)(instance.state, instance.state_code)) for instance in hanging]
-        for instance in hanging:
-            set_instance_state(instance, "stopping")
-        return answers + stop(backend, [one for one in instance_ids if one not in controller.hanging])
+        answers = []
+        for instance in backend.get_multi_instances_by_id(instance_ids):
+            previous = type(instance._state)(instance.state, instance.state_code)
+            answers += stop(backend, [instance.id]) if controller.handle_stop_call(instance) else [(instance, previous)]
+        return answers
 
     def started(backend: InstanceBackend, instance_ids: list[str]) -> list[Any]:
         for instance in backend.get_multi_instances_by_id(instance_ids):
@@ -158,12 +158,20 @@ def calls_for_failed_hosts(controller: AutoScaling) -> list[tuple[Any, str, Any]
                 raise EC2ClientError(
                     "IncorrectInstanceState", f"The instance '{instance.id}' is not in a state from which it can be started."
                 )
+            if instance.state == "stopped" and instance.availability_zone in controller.full_zones:
+                raise EC2ClientError("InsufficientInstanceCapacity", "Insufficient capacity.")
             if instance.state == "stopped":
                 controller.move_to_sound_host(instance.id)
                 instance.launch_time = utcnow()
         return start(backend, instance_ids)
 
+    def system_status(instance: Instance) -> Any:
+        failed = {"Status": "impaired", "Details": [{"Name": "reachability", "Status": "failed"}]}
+        return failed if controller.is_impaired(instance) else passed_status(instance)
+
+    passed_status = vars(Instance)["system_status"].fget
     return [
+        (Instance, "system_status", property(system_status)),
         (EC2Response, "stop_instances", with_force(EC2Response.stop_instances)),
         (EC2Response, "terminate_instances", with_force(EC2Response.terminate_instances)),
         (InstanceBackend, "stop_instances", stopped),

@@ -101,7 +101,7 @@ class Region:
         self.path.mkdir()
         self._stack.callback(shutil.rmtree, self.path, ignore_errors=True)
         self.endpoint = self.gateway.url
-        self.autoscaling = autoscaling.AutoScaling(ACCOUNT, self._power_on, self._power_off, self.tell)
+        self.autoscaling = autoscaling.AutoScaling(ACCOUNT, self._power_on, self._power_off, self.tell, self.machines)
         self._stack.enter_context(patch_moto_autoscaling(self.autoscaling))
         self._stack.enter_context(apply_moto_corrections())
         self._stack.callback(self._switch_off)

@@ -147,6 +147,49 @@ def test_impaired_instances_are_replaced_one_at_a_time(region: Region, marks_lat
     region.wait_until(lambda: region.lifecycle(second) == "Terminating:Wait", "the second follows")
 
 
+def test_with_launch_before_terminate_an_impaired_instance_stays_until_its_successor_is_in_service(region: Region) -> None:
+    region.autoscaling.launch_before_terminate = True
+    group = in_service(region, 1)
+    (impaired,) = group.living
+    region.autoscaling.fail(impaired.instance_id)
+    successors = region.wait_until(lambda: group.living[1:], "a successor is launched")
+    assert region.lifecycle(impaired) == "InService"
+    let_in(region, successors)
+    region.wait_until(lambda: region.lifecycle(impaired) == "Terminating:Wait", "the impaired instance is taken")
+
+
+@pytest.mark.parametrize(("process", "health"), (("HealthCheck", "Healthy"), ("ReplaceUnhealthy", "Unhealthy")))
+def test_a_stopping_instance_is_replaced_only_when_its_processes_resume(region: Region, process: str, health: str) -> None:
+    group = in_service(region, 1)
+    (machine,) = group.living
+    region.autoscaling.hanging = {machine.instance_id}
+    region.client("autoscaling").suspend_processes(**GROUP, ScalingProcesses=[process])
+    region.client("ec2").stop_instances(InstanceIds=[machine.instance_id])
+    group.scale(2)
+    region.wait_until(lambda: len(group.machines) == 2, "the controller has looked at the group")
+    state = region.autoscaling.state_of(machine.instance_id)
+    assert (region.ec2_state(machine), state.lifecycle_state, state.health_status) == ("stopping", "InService", health)
+    region.client("autoscaling").resume_processes(**GROUP, ScalingProcesses=[process])
+    region.wait_until(lambda: region.lifecycle(machine) == "Terminating:Wait", "the instance is taken")
+
+
+@pytest.mark.parametrize("stop_ends_hook", (False, True))
+def test_a_stop_in_the_termination_hook_keeps_the_instance_or_ends_it(region: Region, stop_ends_hook: bool) -> None:
+    region.autoscaling.stop_ends_hook = stop_ends_hook
+    (machine,) = in_service(region, 1).living
+    ec2, instance = region.client("ec2"), {"InstanceIds": [machine.instance_id]}
+    machine.power_cut()
+    region.autoscaling.fail(machine.instance_id)
+    region.wait_until(lambda: region.lifecycle(machine) == "Terminating:Wait", "the instance is taken")
+    assert ec2.describe_instance_status(**instance)["InstanceStatuses"][0]["SystemStatus"]["Status"] == "impaired"
+    ec2.stop_instances(**instance, Force=True)
+    region.wait_until(lambda: region.ec2_state(machine) == ("terminated" if stop_ends_hook else "stopped"), "the stop has ended")
+    if not stop_ends_hook:
+        ec2.start_instances(**instance)
+        assert machine.on and region.lifecycle(machine) == "Terminating:Wait"
+        assert ec2.describe_instance_status(**instance)["InstanceStatuses"][0]["SystemStatus"]["Status"] == "ok"
+
+
 def test_a_stop_and_a_termination_hang_until_they_are_forced(region: Region) -> None:
     first, second = in_service(region, 2).living
     region.autoscaling.hanging = {first.instance_id, second.instance_id}
