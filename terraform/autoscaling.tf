@@ -109,7 +109,8 @@ resource "aws_autoscaling_group" "this" {
 
   # There is no instance_maintenance_policy, so Auto Scaling terminates an instance that fails EC2's checks at once. With such a policy it
   # would first wait for a replacement to serve. If a majority is stopped, that never happens, because new servers join only after the
-  # stopped ones are terminated. The policy's percentages would also apply to a refresh that is started by hand.
+  # stopped ones are terminated. The policy's percentages would also apply to a refresh that is started by hand. The account setting
+  # launchBeforeTerminate has that effect only on instances that still run, and zkboot allows for it.
 
   dynamic "instance_refresh" {
     for_each = var.adopting ? [] : module.objects.instance_refresh[*]

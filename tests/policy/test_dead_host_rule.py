@@ -107,9 +107,19 @@ def test_a_new_instance_goes_into_service_early_exactly_if_that_heals() -> None:
         voters = {case.second, case.third}
         may_go_on = recovery_is_possible(case) and case.waited and case.brake != "pause"
         is_needed = case.lifecycle == "Pending:Wait" and not case.other_successor and bool(voters & {"dead", "unmarked"})
+        if case.lifecycle == "Pending:Wait" and case.other_successor and voters & {"dead", "unmarked"}:
+            is_needed = bool(voters - {"survives", "unmarked"})  # `launchBeforeTerminate` needs three healthy instances
         decision = plan_cycle(observe_case(case))
         assert decision.action is (Action.COMPLETE_LAUNCH_HOOK if may_go_on and is_needed else Action.WAIT), (case, decision)
         assert decision.pausable or not may_go_on, case
+
+
+def test_a_rolling_replacement_gets_no_surplus_instance_for_which_it_would_take_the_survivor() -> None:
+    seen = observe_case(Case(other_successor="InService"))
+    assert isinstance(seen.group, Group)
+    for outdated, action in (("i-3", Action.COMPLETE_LAUNCH_HOOK), ("i-4", Action.WAIT)):
+        instances = {**seen.group.instances, outdated: seen.group.instances[outdated]._replace(template="former")}
+        assert plan_cycle(seen._replace(group=seen.group._replace(instances=instances))).action is action
 
 
 def test_a_dead_host_is_kept_exactly_during_a_pause_and_if_no_recovery_would_follow() -> None:

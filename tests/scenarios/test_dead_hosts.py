@@ -89,6 +89,23 @@ def test_a_dead_majority_heals_by_itself(region: Region, size: int, rolling: boo
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("is_lossless", [True, False])
+def test_the_account_setting_launch_before_terminate_does_not_stop_a_recovery(region: Region, is_lossless: bool) -> None:
+    region.autoscaling.launch_before_terminate = True
+    zk = start_group(region, 3, require_lossless=is_lossless)
+    with assert_no_write_lost(zk):
+        if is_lossless:  # the survivor and the shutdown report are the proof
+            host, ended = zk.followers()
+            region.terminate(ended)
+            zk.wait_until(lambda: not ended.server_pid, "the server has stopped")
+            host.power_cut()
+            region.autoscaling.fail(host.instance_id)
+        let_hooks_time_out(region, [host] if is_lossless else fail_majority(zk))
+        zk.wait_until(lambda: zk.serving(3), "three members serve", LONG_TIMEOUT_SECONDS)
+    assert_generation_created(zk, 2)
+
+
+@pytest.mark.long
 @pytest.mark.parametrize("meanwhile", ["a pause", "a lost zone", "a stopped member"])
 def test_a_host_that_returns_loses_nothing(region: Region, meanwhile: str) -> None:
     zk = start_group(region, 3)

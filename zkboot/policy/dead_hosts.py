@@ -256,7 +256,8 @@ def auto_scaling_waits_for_this_node(view: ClusterView) -> bool:
     """Whether Auto Scaling needs this instance in service before it terminates the next dead host of the same group.
 
     The voters' group is only filled up to its desired capacity. With one more instance in service, a rolling replacement would
-    terminate a surviving member.
+    terminate a surviving member. Otherwise the unhealthy instances do not count, because with the account setting
+    `launchBeforeTerminate`, Auto Scaling takes one only when the group has more instances in service than it needs.
     """
     assert view.group is not None
     if not is_waiting_in_launch_hook(view):
@@ -265,7 +266,10 @@ def auto_scaling_waits_for_this_node(view: ClusterView) -> bool:
     hosts = list_dead_hosts(view) if ensemble_may_serve_unseen(view) else list_awaited_hosts(view)
     if not any(host.lifecycle == "InService" and host in same_group for host in hosts):
         return False
-    in_service = sum(i.lifecycle in ("InService", "Pending:Proceed") for i in same_group)
+    staying = [i for i in same_group if i.lifecycle in ("InService", "Pending:Proceed")]
+    healthy = [i for i in staying if not i.unhealthy]
+    may_be_rolling = any(i.template != view.group.template for i in healthy)
+    in_service = len(staying if may_be_rolling else healthy)
     ahead = sum(
         (i.state, i.lifecycle) == ("running", "Pending:Wait") and i.id < view.observation.me.instance_id for i in same_group
     )
