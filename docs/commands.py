@@ -49,6 +49,7 @@ PROCEDURES = {
     "plan": "troubleshooting.md#log-messages-that-last",
     "prune": "backup-and-recovery.md#when-backups-are-deleted uninstall.md#delete-the-backups-of-a-former-cluster",
     "reload": "client-certificates.md revoking-access.md",
+    "rescue": "dead-hosts.md",
     "reseed": "halted.md#too-few-voters-remain",
     "restart": "operations.md#rolling-restart",
     "restore": "backup-and-recovery.md#undo-a-mistake backup-and-recovery.md#point-in-time-recovery region-lost.md",

@@ -9,25 +9,21 @@ import jmespath
 from tests.lab.laptop import CLUSTER, CliResult, run_zkboot_cli
 from tests.lab.machines import CHECKOUT
 from tests.lab.manual import code_blocks
-from tests.lab.programs import require_program, run_program
 from tests.lab.region import REGION
 from zkboot.aws.session import get_shared_clients
 from zkboot.cli.parser import parse_command_line
 from zkboot.settings.keys import Aws
 
 
-def type_block(page: str, marker: str, own_values: Mapping[str, str] | None = None, with_aws_cli: bool = False) -> str:
-    """Type the page's block that has this text, and return what it has printed. `own_values` replace the example's values.
-
-    With `with_aws_cli`, the program `aws` runs the block's commands for AWS, and the test skips if it is not installed.
-    """
+def type_block(page: str, marker: str, own_values: Mapping[str, str] | None = None) -> str:
+    """Type the page's block that has this text, and return what it has printed. `own_values` replace the example's values."""
     (block,) = (block for block in code_blocks((CHECKOUT / "docs" / page).read_text(), "sh") if marker in block)
     printed = ""
     for line in block.splitlines():
         program, *words = shlex.split(line, comments=True)
         for example, value in {f"zkboot-{CLUSTER}": CLUSTER, **(own_values or {})}.items():
             words = [word.replace(example, value) for word in words]
-        output = {"aws": _run_aws_cli if with_aws_cli else _call_aws, "zkboot": _run_zkboot}[program](words)
+        output = {"aws": _call_aws, "zkboot": _run_zkboot}[program](words)
         print(f"$ {line}\n{output}")
         printed += output
     return printed
@@ -46,12 +42,6 @@ def _run_zkboot(words: list[str]) -> str:
     result = run_and_confirm(words)
     assert result.code == 0, f"{words}: {result.out}{result.err}"
     return result.err + result.out
-
-
-def _run_aws_cli(words: list[str]) -> str:
-    done = run_program(require_program("aws"), *words)
-    assert done.returncode == 0, f"{words}: {done.stdout}"
-    return done.stdout
 
 
 def _call_aws(words: list[str]) -> str:

@@ -55,6 +55,9 @@ STORIES: dict[str, list[Example | Event]] = {
         Example("zkboot heap max --cluster orders", r"(has a heap of \d+m.*){3}"),
         Example("zkboot heap 2g --cluster orders", "(has a heap of 2g.*){3}"),
         Example("zkboot resume --cluster orders", "no longer paused"),
+        # No host is dead here. test_rescue.py has the outages.
+        Example("zkboot rescue --cluster orders", "nothing was done, because a quorum serves"),
+        Example("zkboot rescue --accept-data-loss --cluster orders", "nothing was done, because a quorum serves"),
     ],
     "mistake": [
         events.write_good_data,

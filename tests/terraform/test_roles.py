@@ -38,7 +38,6 @@ TYPED: dict[str, tuple[str, ...]] = {
     "autoscaling start-instance-refresh": ("rescuer", GROUP),
     "autoscaling suspend-processes": ("rescuer", GROUP),
     "autoscaling terminate-instance-in-auto-scaling-group": ("rescuer", GROUP),
-    "ec2 wait instance-stopped": ("viewer", "*", "ec2:DescribeInstances"),
     "ec2 get-console-output": ("rescuer", INSTANCE),
     "ec2 reboot-instances": ("rescuer", INSTANCE),
     "ec2 start-instances": ("rescuer", INSTANCE),

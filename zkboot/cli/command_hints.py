@@ -20,7 +20,7 @@ COMMANDS_RUN_ON_MEMBER = (
     *("backup", "verify", "prune", "restore", "adopt", "import"),
 )
 COMMANDS_RUN_LOCALLY = (
-    *("status", "logs", "pause", "resume", "authority", "client", "cleanup"),
+    *("status", "logs", "pause", "resume", "rescue", "authority", "client", "cleanup"),
     *("backups", "history", "show", "top"),
 )
 HISTORY_COMMANDS = ("history", "show", "top")

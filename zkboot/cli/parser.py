@@ -25,6 +25,7 @@ from zkboot.cli import (
     maintenance_commands,
     migration_commands,
     repair_commands,
+    rescue_command,
     restore_command,
     systemd_commands,
     typed_times,
@@ -84,6 +85,7 @@ def answer(options: argparse.Namespace) -> int:
 COMMAND_MODULES = (
     inspection_commands,
     repair_commands,
+    rescue_command,
     maintenance_commands,
     heap_commands,
     cleanup_command,

@@ -55,7 +55,7 @@ def pause(options: Namespace) -> int:
     from zkboot.loop import pause
 
     settings = load_command_settings(options)
-    new_pause = pause.begin_pause(build_world(settings), settings.cluster, options.seconds, _describe_requester(options))
+    new_pause = pause.begin_pause(build_world(settings), settings.cluster, options.seconds, describe_requester(options))
     make_logger(options)(
         f"cluster {settings.cluster} is {new_pause}, for {format_duration(new_pause.seconds_left)}: `zkboot resume` ends this"
     )
@@ -68,12 +68,12 @@ def resume(options: Namespace) -> int:
     from zkboot.loop import pause
 
     settings = load_command_settings(options)
-    pause.end_pause(build_world(settings), settings.cluster, _describe_requester(options))
+    pause.end_pause(build_world(settings), settings.cluster, describe_requester(options))
     make_logger(options)(f"cluster {settings.cluster} is no longer paused: every node continues within a minute")
     return EXIT_DONE
 
 
-def _describe_requester(options: Namespace) -> str:
+def describe_requester(options: Namespace) -> str:
     """Return who has typed the command, so that others know whom to ask about a pause. A node returns "", and names itself."""
     return f"{os.uname().nodename} by {os.environ.get('USER', 'a pipeline')}" if options.cluster else ""
 

@@ -339,12 +339,14 @@ def test_an_instance_refresh_is_judged(fewest: int, zones: str, named: int, verd
 @pytest.mark.parametrize(
     ("seen", "holds"),
     [
-        (DeadHosts(200.0, "InService", "Healthy", "Terminating:Wait", 60.0), True),
-        (DeadHosts(900.0, "Terminating:Wait", "Unhealthy", "Terminating:Proceed", 900.0), False),
+        (DeadHosts(200.0, "InService", "Healthy", "Terminating:Wait", "InService"), True),
+        (DeadHosts(900.0, "Terminating:Wait", "Unhealthy", "Terminating:Proceed", "Terminating:Wait"), False),
     ],
 )
 def test_what_aws_does_with_dead_hosts_is_judged(seen: DeadHosts, holds: bool) -> None:
     here = cast(Scene, SimpleNamespace(dead_hosts=seen, stack=SimpleNamespace(emulated=False)))
+    here.termination_seconds = seen.marking_seconds
+    assert [finding.holds for finding in assumptions.look(assumptions.AFTER["lost"], here)] == [holds]
     assert [finding.holds for finding in assumptions.look(assumptions.AFTER["dead"], here)] == [*[holds] * 4, None, None]
 
 

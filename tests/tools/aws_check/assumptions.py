@@ -205,7 +205,7 @@ def scale_in(scene: Scene) -> tuple[str, bool | None]:
     return judge_scale_in(scene.samples)
 
 
-NO_STATUS_CHECKS = "an emulated region has no status checks"
+NO_STATUS_CHECKS = "an emulated Auto Scaling does not notice a dead host"
 
 
 def marking(scene: Scene) -> tuple[str, bool | None]:
@@ -227,12 +227,18 @@ def one_at_a_time(scene: Scene) -> tuple[str, bool | None]:
 def start_in_hook(scene: Scene) -> tuple[str, bool]:
     assert scene.dead_hosts is not None
     lifecycle = scene.dead_hosts.lifecycle_after_start
-    return f"it ran again, and was {lifecycle}", lifecycle == "Terminating:Wait"
+    return f"afterwards it was {lifecycle}", lifecycle == "Terminating:Wait"
+
+
+def start_in_suspension(scene: Scene) -> tuple[str, bool]:
+    assert scene.dead_hosts is not None
+    lifecycle = scene.dead_hosts.lifecycle_after_rescue
+    return f"after the rescue it was {lifecycle}", lifecycle == "InService"
 
 
 def forced_termination(scene: Scene) -> tuple[str, bool]:
-    assert scene.dead_hosts is not None
-    return f"after {scene.dead_hosts.termination_seconds:.0f} s", scene.dead_hosts.termination_seconds <= LAST_STEPS_SECONDS
+    assert scene.termination_seconds is not None
+    return f"after {scene.termination_seconds:.0f} s", scene.termination_seconds <= LAST_STEPS_SECONDS
 
 
 def needs_broken_hardware(scene: Scene) -> tuple[str, None]:
@@ -296,14 +302,21 @@ AFTER = {  # the story of this name
             start_in_hook,
         ),
         Assumption(
-            "forced-termination",
-            "`terminate-instances --force` ends an unresponsive instance within four minutes.",
-            forced_termination,
+            "start-in-suspension",
+            "While `HealthCheck` and `ReplaceUnhealthy` are suspended, a dead host stays in service through a stop and a start.",
+            start_in_suspension,
         ),
         Assumption(
             "other-host", "A stop and a start move an instance off a broken host, with its volumes.", needs_broken_hardware
         ),
         Assumption("force", "`--force` also ends a stop or a termination that hangs on a broken host.", needs_broken_hardware),
+    ),
+    "lost": (
+        Assumption(
+            "forced-termination",
+            "`terminate-instances --force` ends an unresponsive instance within four minutes.",
+            forced_termination,
+        ),
     ),
     "restore": (
         Assumption(

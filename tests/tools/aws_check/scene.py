@@ -57,7 +57,7 @@ class DeadHosts(NamedTuple):
     second_lifecycle: str  # of the second host, while the replacement of the first one was not in service
     second_health: str
     lifecycle_after_start: str  # of the first host, after a stop and a start
-    termination_seconds: float  # of the second host, with Force
+    lifecycle_after_rescue: str  # of the second host, which was stopped and started under the suspension
 
 
 def client_line(*words: str) -> str:
@@ -96,6 +96,7 @@ class Scene:
         self.ended: list[str] = []  # the instances that a story has stopped or terminated last
         self.samples: list[GroupSample] = []  # of the last story that was watched
         self.dead_hosts: DeadHosts | None = None
+        self.termination_seconds: float | None = None  # until EC2 had terminated two dead hosts, with Force
         self.idle_connection = ""  # what became of a connection without keep-alive probes: forgotten, kept or closed
         self.growth_seconds: float | None = None  # from ModifyVolume until the root file system was larger
         self.balancer = ""  # its connect string

@@ -1,0 +1,5 @@
+"""`zkboot rescue`, which runs on the operator's machine and ends an outage that dead hosts have caused.
+
+The command stores nothing. It derives each step from fresh facts, so a second run finishes what an interrupted run has left.
+`bring_back` and `give_up` decide for the two forms, `runner` repeats their decisions, and `aws_cluster` makes the calls.
+"""
