@@ -21,6 +21,7 @@ SLOW_WRITES_PAGE = "docs/troubleshooting.md#writes-are-slow"
 SUSPENSION_PAGE = "docs/troubleshooting.md#auto-scaling-is-suspended"
 DELETED_IMAGE_PAGE = "docs/troubleshooting.md#the-image-is-deleted"
 NO_GROUP_PAGE = "docs/troubleshooting.md#a-member-is-in-no-group"
+FINISH_RESCUE_ADVICE = "if `zkboot rescue` was interrupted, the same command finishes it"
 EFFECT_BY_SUSPENDED_PROCESS = {
     "Launch": "no instance is launched",
     "Terminate": "no instance is terminated",
@@ -146,10 +147,15 @@ def _merge_equal_texts(texts: Iterable[tuple[str, str]]) -> list[str]:
     return [f"on {', '.join(ids)}, {text}" for text, ids in instances.items()]
 
 
+def may_be_left_by_rescue(processes: Iterable[SuspendedProcess]) -> bool:
+    """Whether exactly the processes are suspended that `zkboot rescue` suspends."""
+    return {process.name for process in processes} == {"HealthCheck", "ReplaceUnhealthy"}
+
+
 def describe_suspensions(processes: Iterable[SuspendedProcess]) -> Iterator[ZkbootError]:
     """Yield one error for each group.
 
-    The error has no command, because a resumed group terminates the instances that are stopped, or that are being adopted.
+    The error has no command of AWS, because a resumed group terminates the instances that are stopped, or that are being adopted.
     """
     by_group: dict[str, list[SuspendedProcess]] = {}
     for process in sorted(processes):
@@ -163,5 +169,5 @@ def describe_suspensions(processes: Iterable[SuspendedProcess]) -> Iterator[Zkbo
         )
         yield ZkbootError(
             problem + (f", so {', and '.join(list(effects)[:2])}" if effects else ""),
-            f"see {SUSPENSION_PAGE}",
+            (f"{FINISH_RESCUE_ADVICE}; " if may_be_left_by_rescue(suspended) else "") + f"see {SUSPENSION_PAGE}",
         )

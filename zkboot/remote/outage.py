@@ -1,7 +1,7 @@
 """What an operator must know while no quorum serves: who is missing, who has data, what prevents a recovery, and the next step.
 
 No fact proves that an outage will end: a replacement may not reach AWS, and a termination may hang. So this module never promises
-a recovery, and never says to wait. Its steps take no instance down. It does no I/O.
+a recovery, and never says to wait. Its steps take no instance down without a check and a question. It does no I/O.
 """
 
 from collections.abc import Iterable, Iterator
@@ -179,10 +179,12 @@ def _describe_outlook(facts: ClusterFacts, reason: UnhealthyReason) -> str:
 def _choose_next_step(facts: ClusterFacts) -> str:
     """Return the next step. The end of a pause gives the dead hosts up, so it is offered only if a quorum needs none of them."""
     holders = _list_instances_with_data(facts, (member for member in facts.members if member.metrics))
+    if cluster_warnings.may_be_left_by_rescue(facts.suspended_processes):
+        return f"{cluster_warnings.FINISH_RESCUE_ADVICE}; see {DEAD_HOSTS_PAGE}"
     if facts.pause and (not has_missing_members(facts) or 2 * len(holders) > _count_voters(facts)):
         return "end the pause: `zkboot resume`"
     if stopped := [member.id for member in facts.members if member.is_off]:
         return advise_start(stopped)
     if any(member.is_dead for member in facts.members):
-        return f"see {DEAD_HOSTS_PAGE}"
+        return f"`zkboot rescue` brings the dead hosts back, with the IAM policy `rescuer`; see {DEAD_HOSTS_PAGE}"
     return f"see {DEAD_HOSTS_PAGE}#an-instance-hangs" if has_missing_members(facts) else f"see {NO_QUORUM_PAGE}"

@@ -137,7 +137,8 @@ def test_one_look_tells_who_is_dead_who_has_the_data_and_where_to_go_on() -> Non
     assert dead.startswith("dead hosts") and dead.endswith(": i-1, i-2")
     assert data.startswith("has the data, do not terminate: i-3;") and cause == "i-3 says: the cause"
     assert outlook == "heals by itself: not known"
-    assert (step, last) == ("next step: see docs/dead-hosts.md", "down: 0 of 3 instances are known to serve")
+    assert step.startswith("next step: `zkboot rescue` brings the dead hosts back") and step.endswith("; see docs/dead-hosts.md")
+    assert last == "down: 0 of 3 instances are known to serve"
 
 
 PAUSE = Pause(NOW + 60, 60, "me")
@@ -152,11 +153,18 @@ def close_ports(*targets: str) -> Sent:
 OUTLOOKS = {
     "an election": (gather({5: ALONE}, {5: ALONE}, {5: ALONE}), "not known", "see docs/troubleshooting.md#no-quorum"),
     "two hang": (gather({120: LEADS}, {120: FOLLOWS}, {5: ALONE}), "not known", "see docs/dead-hosts.md#an-instance-hangs"),
-    "kept hosts": (lose_two_hosts(ALONE | {"KeepsHosts": True}), "not while zkboot keeps", "see docs/dead-hosts.md"),
-    "suspended": (lose_two_hosts(HEALING)._replace(suspended_processes=SUSPENDED), "not known", "see docs/dead"),
+    "kept hosts": (lose_two_hosts(ALONE | {"KeepsHosts": True}), "not while zkboot keeps", "`zkboot rescue` brings"),
+    "suspended": (lose_two_hosts(HEALING)._replace(suspended_processes=SUSPENDED), "not known", "`zkboot rescue` brings"),
+    "an interrupted rescue": (
+        gather({}, {}, {5: ALONE}, i1={"state": "stopped"}, i2=UNHEALTHY)._replace(
+            pause=PAUSE, suspended_processes=(*SUSPENDED, SuspendedProcess("zkboot-orders", "HealthCheck"))
+        ),
+        "not during the pause",
+        "if `zkboot rescue` was interrupted, the same command finishes it",
+    ),
     "stopped": (gather({}, {}, {5: ALONE}, i1={"state": "stopped"}, i2=UNHEALTHY), "not known", "start the stopped i-1: `aws"),
     "a pause": (gather({5: ALONE}, {5: ALONE}, {5: ALONE})._replace(pause=PAUSE), "not during", "end the pause: `zkboot resume`"),
-    "a pause keeps two dead hosts": (lose_two_hosts(ALONE)._replace(pause=PAUSE), "not during", "see docs/dead-hosts.md"),
+    "a pause keeps two dead hosts": (lose_two_hosts(ALONE)._replace(pause=PAUSE), "not during", "`zkboot rescue` brings"),
     "one of them is back": (
         gather({}, {5: ALONE}, {5: ALONE}, i1=UNHEALTHY)._replace(pause=PAUSE),
         "not during the pause",
