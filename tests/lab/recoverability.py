@@ -118,7 +118,7 @@ def count_restored_znodes(repository: BackupRepository, chain: RestoreChain, set
     """Return how many znodes a server would load from the chain, or None if its files do not tell. Raises DamagedData."""
     with TemporaryDirectory() as folder:
         with DataFileWriter(TargetFolders(folder, folder)) as writer:
-            writer.extract_backup(chain.manifest, repository.read_tarball(chain.manifest.name), "unpacking")
+            writer.extract_backup(repository, chain.manifest, "unpacking")
             writer.write_blocks_as_logs(chain.stream.read_blocks(chain.spans, "adding"))
         logs = data_files.list_data_files(f"{folder}/version-2", data_files.LOG_PREFIX)
         return tree_summary.summarize_snapshot_and_logs(

@@ -1,6 +1,7 @@
 """Files are deleted from the folders of all running members, under writes. The servers serve on, and the members are repaired."""
 
 import json
+import re
 import shutil
 from collections.abc import Callable, Iterable
 from pathlib import Path
@@ -166,14 +167,15 @@ def test_the_last_log_of_an_earlier_epoch_is_deleted(region: Region) -> None:
     zk.wait_serving(3)
     with assert_no_write_lost(zk) as ledger:
         wait_until_each_log_is_noted(zk)
-        cut_power(zk)
+        with ledger.rest():  # a follower that is behind would begin its new log with the end of the former epoch
+            cut_power(zk)
         ledger.wait_writing()
         follower = zk.followers()[0]
         zk.wait_until(lambda: all(len(list_logs(machine)) > 1 for machine in zk.living), "each server has begun a new log")
         with without_health_probes(*zk.living):
             delete(log for machine in zk.living for log in list_logs(machine)[:-1])
             backup = follower.zkboot("backup")
-            assert backup.returncode and "is missing" in backup.stdout, backup
+            assert backup.returncode and re.search("skips the transaction|missing", backup.stdout), backup
         wait_for_log_line(follower, "its disk is damaged .* those between are missing", region)
         wait_until_repaired(zk)
         assert_all_goes_on(zk, ledger, 1)

@@ -64,6 +64,8 @@ def plan_restore(
             chain = extend_with_log_tails(world, repository, settings, chain, restore_point)
         elif request.wants_latest:
             chain, lossless_ends = extend_with_shutdown_reports(repository, chain, request)
+            if record is None and not (lossless_ends or repository.read_only):
+                chain = extend_with_unreported_log_tails(repository, chain, request)
         if skipped := list_skipped_backups(listing, chain.entry, restore_point):
             log(f"newer backups are damaged or failed their drill, and are not used: {', '.join(skipped)}")
     is_marked_if_damaged = chain.entry.verified_at is None
@@ -192,6 +194,19 @@ def extend_with_shutdown_reports(
             if extended is not None:
                 return extended, lossless_ends
     return chain, lossless_ends
+
+
+def extend_with_unreported_log_tails(
+    repository: BackupRepository, chain: RestoreChain, request: plans.RestoreRequest
+) -> RestoreChain:
+    """Extend the chain by the longest log tail, if the record is lost. Members that ended without it could write no report."""
+    if max(chain.stream.metadata.lineage_markers, default=0) > chain.generation:  # a later generation has discarded the tails
+        return chain
+    ends = log_tails.list_stream_ends(repository, ClusterIdentity(chain.cluster_id, chain.generation), chain.last_zxid)
+    wanted = (zxid for zxid in sorted(ends.tail_zxids, reverse=True) if request.confirmed_end.zxid in (None, zxid + 1))
+    return next(
+        filter(None, (log_tails.find_chain_through_log_tails(repository, chain.cluster_id, end) for end in wanted)), chain
+    )
 
 
 def list_skipped_backups(listing: Catalogue, chosen: BackupEntry, restore_point: RestorePoint) -> list[str]:

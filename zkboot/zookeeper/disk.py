@@ -202,8 +202,9 @@ class NodeDisk:
 
     def build_empty_seed(self, identity: ClusterIdentity, server_id: int, configuration: Configuration, epoch: int) -> None:
         with files.os_errors_as_unknown_fact():
-            self._require_no_conflicting_data(identity, allow_same_generation=False)
-            self._reset_to_empty()
+            disk = self._require_no_conflicting_data(identity, allow_same_generation=False)
+            if not (disk.marked and disk.identity == identity):  # otherwise a kill would end the proof that no server has run
+                self._reset_to_empty()
             if epoch:
                 self._write_epoch_files(accepted=epoch, current=epoch)
             self._write_myid_and_config(server_id, configuration)

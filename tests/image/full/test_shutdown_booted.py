@@ -38,7 +38,7 @@ def test_a_seed_whose_server_never_ran_reports_that_although_cloud_init_still_ru
     zk.wait_until(lambda: read_cluster_record(zk).get("started"), "the seed has passed its commit point", LONG_TIMEOUT_SECONDS)
     (seed,) = zk.living
     zk.wait_until(lambda: "Unrecognized VM option" in seed.run("journalctl", "-u", "zookeeper").stdout, "Java refuses the flag")
-    assert not seed.first_boot_done()
+    assert not seed.first_boot_done
     full_region.terminate(seed)
     zk.wait_until(lambda: read_reports(zk)[seed.instance_id].get("last"), "the seed has written its shutdown report")
     zk.scale(0)

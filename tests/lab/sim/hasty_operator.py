@@ -11,7 +11,7 @@ from random import Random
 from tests.lab.sim.advice_judge import AdviceJudge, find_restore_source, list_printed_texts
 from tests.lab.sim.long_outages import LongOutage
 from tests.lab.sim.node import Node
-from tests.lab.sim.printed_steps import Step, list_steps_of_dead_hosts_page, parse_steps
+from tests.lab.sim.printed_steps import Step, list_steps_for_dead_hosts, parse_steps
 from tests.lab.sim.simulation import Simulation
 from tests.lab.sim.status_judge import StatusJudge
 from zkboot.loop.cycle import CycleResult
@@ -80,7 +80,7 @@ class HastyOperator:
         """The steps of `status` may be a minute old, and a `zkboot` command among them runs on any halted member."""
         text = self.read_status()
         halted = (node for node in self._sim.living() if node.up and node.said.startswith("halted:"))
-        self._take_any(parse_steps(text) + list_steps_of_dead_hosts_page(text), next(halted, None))
+        self._take_any(parse_steps(text) + list_steps_for_dead_hosts(text), next(halted, None))
 
     def _take_any(self, steps: tuple[Step, ...], author: Node | None) -> None:
         if self._obeys and steps:

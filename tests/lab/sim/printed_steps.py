@@ -55,8 +55,8 @@ def parse_steps(text: str) -> tuple[Step, ...]:
     return tuple(steps)
 
 
-def list_steps_of_dead_hosts_page(status: str) -> tuple[Step, ...]:
-    """Return the steps of docs/dead-hosts.md for the instances that this output of `status --cluster` calls dead hosts."""
+def list_steps_for_dead_hosts(status: str) -> tuple[Step, ...]:
+    """Return what an operator may do by hand to the instances that this output of `status --cluster` calls dead hosts."""
     line = re.search(r"^dead hosts.*", status, re.MULTILINE)
     dead = tuple(INSTANCE_PATTERN.findall(line[0])) if line else ()
     in_hook = tuple(i for i in dead if re.search(f"^  {i} .* Terminating:Wait ", status, re.MULTILINE))

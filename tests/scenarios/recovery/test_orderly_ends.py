@@ -1,11 +1,13 @@
 """After an orderly end, the bucket has each acknowledged write, also if the stream was behind."""
 
+import re
+
 import pytest
 
 from tests.lab import ensemble, faults
 from tests.lab.backups import newest_backup_name
 from tests.lab.restores import CONFIRM, ensure_current_backup
-from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, read_cluster_record, wait_for_log_line
+from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, delete_record, read_cluster_record, wait_for_log_line
 from tests.lab.settings import LONG_TIMEOUTS
 
 pytestmark = pytest.mark.slow
@@ -83,15 +85,20 @@ def test_a_failed_upload_keeps_no_member_and_a_backup_closes_the_gap(region):
     terminate_all_and_require(zk, written | write(zk, "after"))
 
 
-def test_the_command_of_a_halt_uses_a_log_tail_that_has_no_report(region):
+@pytest.mark.parametrize("is_record_lost", [False, True], ids=["the report is refused", "the record is lost"])
+def test_the_command_of_a_halt_uses_a_log_tail_that_has_no_report(region, is_record_lost):
     zk = create_backed_up_group(region, 1)
     (old,) = zk.living
-    refuse_uploads(old, region, lambda path: path.endswith(".gz") or "/reports/" in path)
+    zk.wait_until(lambda: region.objects("streams/"), "the stream has begun")
+    refuse_uploads(old, region, lambda path: not path.endswith(".rest"))
     written = write(zk, "last")
+    if is_record_lost:
+        delete_record(zk)
     region.terminate(old)
     successor = zk.wait_until(lambda: next((machine for machine in zk.living if machine is not old), None), "a successor")
-    wait_for_log_line(successor, "halted: .*`zkboot restore` goes back", region, LONG_TIMEOUT_SECONDS)
-    assert successor.zkboot("restore", *CONFIRM).returncode == 0
+    halt = wait_for_log_line(successor, "halted: .*`zkboot restore", region, LONG_TIMEOUT_SECONDS)
+    restored = successor.zkboot(*re.findall("`zkboot (restore[^`]*)`", halt)[0].split(), *CONFIRM)
+    assert restored.returncode == 0, restored
     zk.wait_serving(1)
     assert written <= list_znodes(zk)
     assert "nothing was lost" not in successor.zkboot("status").stdout

@@ -636,6 +636,18 @@ def test_an_empty_seed_is_built_or_is_no_ones(folders: Folders) -> None:
     assert (folders.data / "version-2/acceptedEpoch").read_text() == f"{EPOCH}\n"
 
 
+def test_an_empty_seed_that_is_built_again_shows_at_each_step_that_no_server_has_run(folders: Folders) -> None:
+    """Each start builds the disk again, so the shutdown of a seed whose server keeps failing often interrupts a build."""
+
+    def build(at: Folders) -> None:
+        at.disk.build_empty_seed(NEW, 1, ALONE, EPOCH)
+
+    def look(at: Folders) -> None:
+        assert at.disk.inspect() == Disk(DiskState.EMPTY, identity=NEW, server_id=1, seeded=True, marked=True)
+
+    at_every_step(folders, build, build, look)
+
+
 def test_a_build_from_the_own_data_is_what_was_until_it_is_whole(folders: Folders) -> None:
     alone = ALONE._replace(servers=(ME._replace(id=5),))  # the seed's id may differ from its former one
     seed = Disk(DiskState.DATA, identity=NEW, server_id=5, seeded=True, data=DiskData(EPOCH, EPOCH, E1 + 9, alone))
