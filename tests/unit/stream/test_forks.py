@@ -125,6 +125,13 @@ def test_only_a_leaders_new_transaction_below_the_streams_end_proves_a_fork(
     assert set(member.bucket.objects) - before == ({MARKER_KEY} if is_fork else set())
 
 
+def test_a_common_beginning_does_not_place_a_later_transaction(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The stream has what the snapshots have, and then a gap."""
+    monkeypatch.setattr(log_shipping, "time", SimpleNamespace(time=lambda: 0.0, monotonic=lambda: 1.0))
+    leader = Member(tmp_path, stream_with(COMMON, bucket=stream_whose_beginning_has_expired()), COMMON + writes(E2, 9, LATER))
+    assert not leader.ship(zxid=E2 + 1) and not leader.ship(zxid=E2 + 2) and leader.shipper.is_forked
+
+
 def test_a_stale_member_uploads_again_when_it_has_caught_up(tmp_path: Path) -> None:
     member = Member(tmp_path, stream_whose_beginning_has_expired(), COMMON)
     assert not member.ship(is_leader=False)
