@@ -187,7 +187,8 @@ class Schedule:
         for node in sim.living():
             node.aws = node.files.mounted = True
             self.faults.newer(node)
-            sim.boot(node)
+            if node.machine.state != "stopping":  # such an instance starts again after its stop
+                sim.boot(node)
         self.follow_operator_advice()
 
     def follow_operator_advice(self) -> None:
