@@ -187,4 +187,7 @@ def _choose_next_step(facts: ClusterFacts) -> str:
         return advise_start(stopped)
     if any(member.is_dead for member in facts.members):
         return f"`zkboot rescue` brings the dead hosts back, with the IAM policy `rescuer`; see {DEAD_HOSTS_PAGE}"
-    return f"see {DEAD_HOSTS_PAGE}#an-instance-hangs" if has_missing_members(facts) else f"see {NO_QUORUM_PAGE}"
+    if has_missing_members(facts):  # Auto Scaling calls a dead host unhealthy only after some minutes
+        hosts = "the silent hosts that EC2 calls impaired"
+        return f"`zkboot rescue` brings back {hosts}, with the IAM policy `rescuer`; see {DEAD_HOSTS_PAGE}"
+    return f"see {NO_QUORUM_PAGE}"

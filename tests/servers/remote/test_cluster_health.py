@@ -1,5 +1,6 @@
 """What is concluded from the facts of a cluster, and when a wait ends."""
 
+import re
 from typing import Any
 
 import pytest
@@ -252,7 +253,7 @@ CHOICES = ["`zkboot reseed` on i-2 continues (a; b)", "`zkboot adopt` here adopt
 def test_a_halt_is_a_list_of_commands_for_this_machine() -> None:
     fields = {"Reason": "halted: the cause", "Code": "", "Choices": CHOICES}
     shown = remote_status_output.format_status_text(cluster({}, ALONE, HALTS | fields), HintRewriter("orders"))
-    assert "halted: the cause; an operator must choose:\n" in shown and shown.count("`zkboot reseed") == 1
+    assert re.search("halted: the cause; .*`rescuer`.*; an operator must choose:\n", shown) and shown.count("`zkboot reseed") == 1
     assert "\n  - `zkboot reseed --cluster orders --instance i-2` on i-2 continues (a; b)\n" in shown
     assert "\n  - `zkboot adopt --cluster orders --instance i-3` here" in shown
 

@@ -152,7 +152,7 @@ def close_ports(*targets: str) -> Sent:
 # The facts, and the beginnings of the answer to `heals by itself` and of the next step.
 OUTLOOKS = {
     "an election": (gather({5: ALONE}, {5: ALONE}, {5: ALONE}), "not known", "see docs/troubleshooting.md#no-quorum"),
-    "two hang": (gather({120: LEADS}, {120: FOLLOWS}, {5: ALONE}), "not known", "see docs/dead-hosts.md#an-instance-hangs"),
+    "two hang": (gather({120: LEADS}, {120: FOLLOWS}, {5: ALONE}), "not known", "`zkboot rescue` brings back the silent"),
     "kept hosts": (lose_two_hosts(ALONE | {"KeepsHosts": True}), "not while zkboot keeps", "`zkboot rescue` brings"),
     "suspended": (lose_two_hosts(HEALING)._replace(suspended_processes=SUSPENDED), "not known", "`zkboot rescue` brings"),
     "an interrupted rescue": (
@@ -201,6 +201,13 @@ def test_the_outlook_names_what_prevents_a_recovery_and_promises_none(case: str)
     facts, answer, next_step = OUTLOOKS[case]
     *_, outlook, step, _ = format_status_text(facts).splitlines()
     assert outlook.startswith(f"heals by itself: {answer}") and step.startswith(f"next step: {next_step}")
+
+
+@pytest.mark.parametrize("further", [(), ("Terminate",)], ids=["a rescue", "an adoption"])
+def test_a_serving_cluster_says_how_to_finish_an_interrupted_rescue(further: tuple[str, ...]) -> None:
+    suspended = tuple(SuspendedProcess("zkboot-orders", name) for name in ("HealthCheck", "ReplaceUnhealthy", *further))
+    text = format_status_text(gather({5: LEADS}, {5: FOLLOWS}, {5: FOLLOWS})._replace(suspended_processes=suspended))
+    assert ("if `zkboot rescue` was interrupted, the same command finishes it" in text) == (not further)
 
 
 def test_a_filling_disk_is_named_and_changes_no_exit_code() -> None:
@@ -288,7 +295,7 @@ def test_only_a_person_ends_the_wait_for_two_pasts(monkeypatch: pytest.MonkeyPat
     well = gather({5: LEADS}, {5: FOLLOWS}, {5: FOLLOWS})
     stale = gather({5: LEADS | {"Notices": {"ForkedStream": "words"}}}, {5: FOLLOWS}, {5: FOLLOWS})
     forked = stale._replace(is_forked=True)
-    with pytest.raises(Halted, match=r"has two pasts.*`zkboot reseed.*`zkboot restore"):
+    with pytest.raises(Halted, match=r"has two pasts.* stop Kafka.*`zkboot reseed.*`zkboot restore"):
         rollout_wait.wait_until_settled(iter([forked] * 3).__next__, print, 3600)
     chosen = forked._replace(commands_in_preparation=("restore on i-1",))
     looks = iter([forked, chosen, chosen, stale, stale, well, well])
