@@ -208,8 +208,14 @@ def kafka_topic_znodes(kafka: Kafka, operator: Operator) -> None:
     operator.repeat(kafka.work)
 
 
-def delete_topic(kafka: Kafka, operator: Operator, topic: str) -> Callable[[], str]:
-    """Create a topic with a setting, and delete it with Kafka's tool. Return a function that finds the undo."""
+def request_deletion(kafka: Kafka, topic: str) -> None:
+    """Ask the controller in ZooKeeper, as older tools do. With Kafka's own tool, the controller writes that request itself."""
+    with kafka.place.operator() as client:
+        client.create(f"/kafka/admin/delete_topics/{topic}")
+
+
+def delete_topic(kafka: Kafka, operator: Operator, topic: str, delete: Callable[[], object]) -> Callable[[], str]:
+    """Create a topic with a setting, and let Kafka delete it. Return a function that finds the undo."""
 
     def is_deleted() -> None:
         with kafka.place.operator() as client:
@@ -219,7 +225,7 @@ def delete_topic(kafka: Kafka, operator: Operator, topic: str) -> Callable[[], s
     run_kafka_topics(kafka, f"--create --topic {topic} --config {SMALL_MESSAGES}")
     operator.until(partial(kafka.put, topic, "before"))
     since = operator.write_mark()
-    run_kafka_topics(kafka, f"--delete --topic {topic}")
+    delete()
     operator.until(is_deleted)
     return partial(operator.find_undo_of_tool, "/kafka", since, "deleted", f"/kafka/brokers/topics/{topic}")
 
@@ -236,8 +242,11 @@ def require_messages(kafka: Kafka, operator: Operator, topic: str, *expected: st
 
 
 def kafka_deleted_topic(kafka: Kafka, operator: Operator) -> None:
-    """Kafka's tool deletes a topic. The controller's row also has the creation of another topic, which must stay."""
-    find_command = delete_topic(kafka, operator, "deleted")
+    """Kafka deletes a topic on request. The controller's row also has the end of that request, and another topic's creation.
+
+    Both must stay: with the request, the next controller would delete the topic again.
+    """
+    find_command = delete_topic(kafka, operator, "deleted", partial(request_deletion, kafka, "deleted"))
     operator.until(partial(kafka.ensure, "unrelated"))
     operator.until(partial(kafka.put, "unrelated", "kept"))
     operator.run(find_command())
@@ -253,7 +262,7 @@ def kafka_topic_created_again(kafka: Kafka, operator: Operator) -> None:
 
     Any broker may create the topic. If that is not the controller, the setting is a conflict with a command of its own.
     """
-    find_command = delete_topic(kafka, operator, "again")
+    find_command = delete_topic(kafka, operator, "again", partial(run_kafka_topics, kafka, "--delete --topic again"))
     operator.until(partial(kafka.put, "again", LARGE_MESSAGE))
     done = operator.type_command(find_command(), *CONFIRM)
     if "leave alone /kafka/brokers/topics/again " not in done.stdout:
