@@ -2,6 +2,7 @@
 
 from argparse import Namespace
 from contextlib import suppress
+from functools import partial
 from typing import TYPE_CHECKING
 
 from zkboot.cli.backup_selection import open_selected_repository
@@ -14,7 +15,7 @@ from zkboot.cli.command_support import (
     report_nothing_done_on_signal,
 )
 from zkboot.cli.typed_times import fix_restore_point
-from zkboot.errors import EXIT_DONE, UnknownFact, UsageError, ZkbootError
+from zkboot.errors import EXIT_DONE, UnknownFact, UsageError
 from zkboot.history import restore_point_parser
 from zkboot.settings.keys import Settings
 from zkboot.text import quote_for_shell
@@ -143,11 +144,8 @@ def _undo(options: Namespace, settings: Settings, path: str, selection: "Session
         with reversal.open_reversible_session(ensemble, repository, run.comparison, log) as session:
             run.write(session, log)
         print_text_or_json(options, run.comparison, undo_output.format_conflicts, undo_output.format_conflicts_json)
-    elif run.comparison.conflicts and not run.comparison.has_earlier_run:
-        problem = f"nothing was restored: {undo_output.describe_later_writes(run.comparison, run.request)}"
-        raise ZkbootError(problem, undo_output.describe_blocked_parents(run.comparison))
-    elif run.comparison.exempt_paths and not (run.comparison.has_earlier_run or run.comparison.plan.kept_paths):
-        raise ZkbootError("nothing was restored: an undo does not take these changes back (`leave alone` in the list)")
+    else:
+        undo_output.require_result(run.comparison, run.request, log)
     for sentence in undo_output.describe_end(run.comparison, run.request):
         log(sentence)
     planner.require_lasting(run.comparison)
@@ -164,7 +162,9 @@ def _print_plan(options: Namespace, comparison: "SubtreeComparison") -> None:
     from zkboot.cli import subtree_output
 
     fix_restore_point(options, comparison.past.last_zxid)
-    print_text_or_json(options, comparison, subtree_output.format_comparison, subtree_output.format_comparison_json)
+    # An undo that writes names its conflicts at its end, because clients may cause more until then.
+    as_text = partial(subtree_output.format_comparison, names_conflicts=options.dry_run or comparison.plan.is_empty)
+    print_text_or_json(options, comparison, as_text, subtree_output.format_comparison_json)
 
 
 def _confirm(

@@ -21,7 +21,7 @@ WATCHERS_WARNING = (
 )
 
 
-def format_comparison(comparison: SubtreeComparison) -> str:
+def format_comparison(comparison: SubtreeComparison, names_conflicts: bool = True) -> str:
     """Return the planned changes as lists for the operator. Long lists are shortened."""
     plan = comparison.plan
     lists = {
@@ -39,7 +39,7 @@ def format_comparison(comparison: SubtreeComparison) -> str:
             for counter in plan.counter_advances
         ],
         "keep": list(plan.kept_paths),
-        "do not touch": describe_conflicts(advise_on_conflicts(comparison)),
+        "do not touch": describe_conflicts(advise_on_conflicts(comparison)) if names_conflicts else [],
         "leave alone": [f"{path} ({reason})" for path, reason in comparison.exempt_paths.items()],
         "skip the version of": _describe_versions(comparison.skipped_versions),
         "cannot restore the version of": _describe_versions(
@@ -63,6 +63,7 @@ def format_comparison(comparison: SubtreeComparison) -> str:
         counts += f"; {len(plan.kept_paths)} came later and stay ({reason})"
     if comparison.conflicts:
         counts += f"; {len(comparison.conflicts)} not to touch, because of later writes"
+        counts += "" if names_conflicts else " (the last lines will name them)"
     if comparison.stream_warning:
         lines.append(f"WARNING: {comparison.stream_warning}.")
     if expiring := next((change for change in comparison.kind_changes if change.may_expire), None):

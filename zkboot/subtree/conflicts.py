@@ -4,8 +4,9 @@ from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 from zkboot.history.printed_commands import format_restore_command
-from zkboot.history.session_runs import find_common_top
+from zkboot.history.session_runs import MAX_PAUSE_SECONDS, find_common_top
 from zkboot.history.session_selection import SessionSelection, select_sessions
+from zkboot.zookeeper.file_formats.transactions import TransactionHeader
 
 MAX_SESSIONS_IN_COMMAND = 50  # a job with a new session for each run can have thousands
 
@@ -20,6 +21,26 @@ class Conflict(NamedTuple):
     sessions: tuple[int, ...] = ()  # the selected sessions whose changes are not taken back
     first_zxid: int = 0  # the first of these changes
     until_zxid: int = 0  # where the later sessions' rows end; 0 if no undo can take their changes back
+    patterns: tuple[str, ...] = ()  # those of `--only` that match these changes; a command with any other would be refused
+
+
+class RowEnds:
+    """The end of the row in which a session has last overtaken a selected change. A row ends at its first long pause."""
+
+    def __init__(self) -> None:
+        self._last_by_session: dict[int, TransactionHeader] = {}
+
+    def note_overtaking(self, header: TransactionHeader) -> None:
+        self._last_by_session[header.session] = header
+
+    def note_change(self, header: TransactionHeader) -> None:
+        if (last := self._last_by_session.get(header.session)) and header.time_ms - last.time_ms <= 1000 * MAX_PAUSE_SECONDS:
+            self._last_by_session[header.session] = header
+
+    def find_last_zxid(self, sessions: Iterable[int | None]) -> int:
+        """Return 0 if no row of these sessions is known."""
+        known = self._last_by_session
+        return max((known[session].zxid for session in sessions if session and session in known), default=0)
 
 
 def describe_later_writers(conflicts: Iterable[Conflict]) -> str:
@@ -37,5 +58,6 @@ def format_wider_undo(conflicts: Sequence[Conflict], selection: SessionSelection
         return ""
     until_zxid = max(conflict.until_zxid for conflict in known)
     top = find_common_top(conflict.path for conflict in known)
-    wider = select_sessions(sessions)._replace(until_zxid=until_zxid, patterns=selection.patterns)
+    patterns = tuple(pattern for pattern in selection.patterns if any(pattern in conflict.patterns for conflict in known))
+    wider = select_sessions(sessions)._replace(until_zxid=until_zxid, patterns=patterns)
     return f"{format_restore_command(top, min(conflict.first_zxid for conflict in known), wider)} --delete-newer"

@@ -25,6 +25,7 @@ from zkboot.subtree import caveats, counters, diff, live_znodes, server_load, ve
 from zkboot.subtree.caveats import KindChange, MissingEphemeral, NewestSubtreeReader
 from zkboot.subtree.conflicts import Conflict
 from zkboot.subtree.diff import SubtreePlan, ZnodesByPath
+from zkboot.subtree.kept_changes import KeptZnodes
 from zkboot.subtree.live_ensemble import MAX_TRANSACTION_BYTES, REQUEST_OVERHEAD_BYTES, LiveEnsemble
 from zkboot.text import escape_unprintable, format_time
 from zkboot.world import World
@@ -114,6 +115,7 @@ class SubtreeComparison(NamedTuple):
     lost_versions: Mapping[str, int] = MappingProxyType({})  # the former version of each znode that is created with version 0
     skipped_versions: Mapping[str, int] = MappingProxyType({})  # those of `lost_versions` that --all-versions would keep
     exempt_paths: Mapping[str, str] = MappingProxyType({})  # the znodes whose selected changes must stay, each with the reason
+    kept_znodes: KeptZnodes = KeptZnodes()
     skipped_paths: tuple[str, ...] = ()  # the znodes that the undo has left unwritten, because clients wrote meanwhile
     blocked_paths: tuple[str, ...] = ()  # the znodes of a selected restore that stay, and admit no new children
     has_earlier_run: bool = False  # whether a restore has already taken back some of the selected changes

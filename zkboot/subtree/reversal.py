@@ -87,7 +87,7 @@ def end_deletion(session: Session, subtree: DeletionTarget) -> None:
 def open_reversible_session(
     ensemble: LiveEnsemble, repository: BackupRepository, comparison: SubtreeComparison, log: Callable[[str], None]
 ) -> Iterator[Session]:
-    """Open the session for the writes of `restore --path`. Log the command that takes them back, before and after the writes."""
+    """Open the session for the writes of `restore --path`. Before them, log the command that takes them back."""
     with ensemble.open_session() as session:
         with remaining_work_on_signal("nothing was done"):
             has_stream = _is_stream_working(session, repository)
@@ -97,9 +97,6 @@ def open_reversible_session(
             log(f"to undo this, run `{reversal.format()}`" if has_stream else _describe_without_stream(reversal, comparison))
         del comparison  # an undo may need its memory for another comparison
         yield session
-        # With --until, the command also works if the stream stops later.
-        if has_stream and session.client.last_zxid >= reversal.first_zxid:
-            log(f"the writes are done. Only if they were wrong, run `{reversal.format(session.client.last_zxid)}`")
 
 
 def _is_stream_working(session: Session, repository: BackupRepository) -> bool:
@@ -124,18 +121,14 @@ class _Reversal(NamedTuple):
     selection: SessionSelection | None
     deletes_newer: bool
 
-    def format(self, until_zxid: int | None = None) -> str:
-        selection = self.selection and self.selection._replace(until_zxid=until_zxid)
-        return format_restore_command(self.top, self.first_zxid, selection) + " --delete-newer" * self.deletes_newer
+    def format(self) -> str:
+        return format_restore_command(self.top, self.first_zxid, self.selection) + " --delete-newer" * self.deletes_newer
 
 
 def _plan_reversal(comparison: SubtreeComparison, first_zxid: int, session_id: int) -> _Reversal:
-    plan, selection = comparison.plan, select_session(session_id)
-    paths = plan.changed_paths
-    # The patterns would leave out the parents that the restore creates for the matching znodes.
-    if comparison.selection and all(map(comparison.selection.matches, paths)):
-        selection = selection._replace(patterns=comparison.selection.patterns)
-    return _Reversal(min([comparison.path, *paths], key=len), first_zxid, selection, bool(plan.creations))
+    plan = comparison.plan
+    top = min([comparison.path, *plan.changed_paths], key=len)
+    return _Reversal(top, first_zxid, select_session(session_id), bool(plan.creations))
 
 
 def _describe_without_stream(reversal: _Reversal, comparison: SubtreeComparison) -> str:

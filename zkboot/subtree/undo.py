@@ -1,8 +1,8 @@
 """`zkboot restore --path --session`: takes back the changes of some sessions, and keeps everybody else's work.
 
-The stream is replayed from the restore point to the present, and `session_changes` decides. Only the znodes that the sessions
-have changed are read from the ensemble. A znode that a client writes during the undo is skipped. A further comparison then
-decides what that write means, as if it had come before the command.
+The stream is replayed from the restore point to the present, and `undo_target` decides. Only the znodes that the sessions have
+changed are read from the ensemble. A znode that a client writes during the undo is skipped. A further comparison then decides
+what that write means, as if it had come before the command.
 """
 
 import itertools
@@ -13,7 +13,7 @@ from zkboot.backup.repository import BackupRepository
 from zkboot.errors import UnknownFact, UsageError, ZkbootError, remaining_work_on_signal
 from zkboot.history import command_marks, past_znodes
 from zkboot.history.printed_commands import format_history_command
-from zkboot.history.session_selection import SessionSelection
+from zkboot.history.session_selection import SessionSelection, to_unsigned
 from zkboot.history.znode_paths import PROTECTED_PATHS
 from zkboot.operator.preconditions import CommandRefused
 from zkboot.stream import search
@@ -24,9 +24,11 @@ from zkboot.subtree.caveats import find_missing_ephemerals
 from zkboot.subtree.diff import SubtreePlan, ZnodesByPath
 from zkboot.subtree.live_ensemble import LiveEnsemble
 from zkboot.subtree.planner import SubtreeComparison
-from zkboot.subtree.session_changes import SessionChanges, find_deletable_paths
+from zkboot.subtree.session_changes import SessionChanges
 from zkboot.subtree.stream_wait import find_newest_zxid, list_until_uploaded
+from zkboot.subtree.undo_target import LiveZnodes, choose_target
 from zkboot.text import quote_for_shell
+from zkboot.zookeeper.file_formats.data_files import CLOSE_SESSION
 from zkboot.zookeeper.file_formats.log_blocks import LogBlock
 from zkboot.zookeeper.protocol.client_session import Session
 
@@ -45,6 +47,7 @@ class _Replay(NamedTuple):
     changes: SessionChanges
     znodes: ZnodesByPath  # those of the changes' paths that exist at the end
     end: RestoreChain  # the last transaction that was read, with the latest listing of the stream
+    have_sessions_ended: bool  # whether each selected session has ended by then, and so can have no later change
 
 
 class Undo:
@@ -134,33 +137,33 @@ def compare_with_found_znodes(
         raise _make_gap_error(request, chain, chain.gap_reason)
     with ensemble.open_session() as session:
         top = planner.find_highest_damaged_ancestor(session, path, chain.last_zxid)
-    changes, streamed, end = _replay(repository, chain, listings, top, request)
+    changes, streamed, end, have_sessions_ended = _replay(repository, chain, listings, top, request)
     if identity:
         _refuse_discarded_changes(request, end, identity.generation)
-    _require_selected_changes(request, chain, changes, end, live_zxid)
+    _require_whole_selection(request, end, live_zxid, have_sessions_ended)
+    _require_matching_flags(request, chain, changes)
     with ensemble.open_session() as session:
         session.await_result(session.client.sync_async("/"))
         live, unread_parents = live_znodes.read_named_znodes(session, changes.paths, streamed)
-    changes.observe_live(streamed, live)
-    target = changes.choose_target(streamed, live)
+    target = choose_target(changes, LiveZnodes(streamed, live, unread_parents), request.delete_newer)
     znodes = counters.with_needed_counters(
         repository, chain, target.znodes, counters.LaterUse({}, target.znodes.keys()), top, path
     )
-    newer = find_deletable_paths(target.created_paths, live, unread_parents) if request.delete_newer else set()
-    blocked_paths = tuple(sorted(changes.find_blocked_paths(live) - newer))
+    blocked_paths = tuple(sorted(changes.find_blocked_paths(live) - target.deleted_paths))
     missing_ephemerals = tuple(find_missing_ephemerals(changes.deleted_ephemerals, live))
-    for name in [name for name in live if name not in znodes and name not in newer]:
+    for name in [name for name in live if name not in znodes and name not in target.deleted_paths]:
         del live[name]
     past = planner.make_past_subtree(chain, znodes, lambda top, zxid: streamed)
     selection = request.selection._replace(until_zxid=request.selection.until_zxid or end.last_zxid)
     comparison = planner.compare_znodes(ensemble, path, past, live, request.delete_newer, request.reuse_numbers, selection)
     conflict_paths = {conflict.path for conflict in target.conflicts}
     return comparison._replace(
-        plan=comparison.plan._replace(kept_paths=tuple(name for name in target.created_paths if name not in newer)),
+        plan=comparison.plan._replace(kept_paths=target.kept_paths),
         kind_changes=tuple(change for change in comparison.kind_changes if change.current or change.path not in conflict_paths),
         missing_ephemerals=missing_ephemerals,
         conflicts=target.conflicts,
-        exempt_paths=dict(sorted(changes.exempt_paths.items())),
+        exempt_paths=target.exempt_paths,
+        kept_znodes=target.kept_znodes,
         blocked_paths=blocked_paths,
         has_earlier_run=changes.has_earlier_run,
         stream_warning=_describe_unknown_changes(end.last_zxid) if end.last_zxid < live_zxid else "",
@@ -181,14 +184,17 @@ def _replay(
 
     # If the selected session is that of a restore, its mark lies before the restore point.
     tree = past_znodes.read_subtree_at(repository, chain, top, branch=request.path, watch=note_restores)
-    end = chain
+    end, named_ranges, ended_sessions = chain, set(request.selection.ranges), set[int]()
     for listed in itertools.chain([chain], later_listings):
         end = listed._replace(last_zxid=end.last_zxid)
         for block in note_restores(past_znodes.read_later_blocks(end)):
             for record in block.find_records_containing(tree.relevant_byte_patterns):
                 tree.apply_transaction(record, "the stream", changes.observe)
+            ended = (to_unsigned(session) for session, _ in block.find_session_times(CLOSE_SESSION))
+            ended_sessions.update(session for session in ended if (session, session) in named_ranges)
             end = end._replace(last_zxid=block.last_zxid)
-    return _Replay(changes, {path: tree.znodes[path] for path in changes.paths if path in tree.znodes}, end)
+    streamed = {path: tree.znodes[path] for path in changes.paths if path in tree.znodes}
+    return _Replay(changes, streamed, end, len(ended_sessions) == len(named_ranges))
 
 
 def _refuse_discarded_changes(request: UndoRequest, end: RestoreChain, live_generation: int) -> None:
@@ -202,10 +208,8 @@ def _refuse_discarded_changes(request: UndoRequest, end: RestoreChain, live_gene
         )
 
 
-def _require_selected_changes(
-    request: UndoRequest, chain: RestoreChain, changes: SessionChanges, end: RestoreChain, live_zxid: int
-) -> None:
-    """Refuse unless all selected changes were read, and each named session has made one."""
+def _require_whole_selection(request: UndoRequest, end: RestoreChain, live_zxid: int, have_sessions_ended: bool) -> None:
+    """Refuse unless all selected changes were read."""
     selection = request.selection
     listing = f"`{format_history_command(request.path)} --below`"
     if (selection.until_zxid or 0) > max(live_zxid, end.last_zxid):
@@ -213,17 +217,23 @@ def _require_selected_changes(
             f"--until {selection.until_zxid:#x} is later than the ensemble's last transaction, {live_zxid:#x}: nothing was done",
             f"take the zxid from {listing}",
         )
-    if end.last_zxid < (selection.until_zxid or live_zxid):
+    if end.last_zxid < (selection.until_zxid or live_zxid) and not have_sessions_ended:
         raise _make_gap_error(request, end, f"the stream lacks the transactions after {end.last_zxid:#x}")
-    if idle := [one for one in selection.ranges if one not in changes.used_ranges]:
+
+
+def _require_matching_flags(request: UndoRequest, chain: RestoreChain, changes: SessionChanges) -> None:
+    """Refuse unless each named session has made a change, and each pattern matches one. Anything else may be a typing error."""
+    selection = request.selection
+    listing = f"`{format_history_command(request.path)} --below`"
+    if idle := changes.selector.idle_ranges:
         until = f" and up to {selection.until_zxid:#x}" if selection.until_zxid else ""
         raise CommandRefused(
-            f"{selection._replace(ranges=tuple(idle)).describe()} changed nothing in the subtree"
+            f"{selection._replace(ranges=idle).describe()} changed nothing in the subtree"
             f" after {chain.last_zxid:#x}{until}: nothing was done",
             f"{listing} shows who has changed what",
         )
-    if selection.patterns and not changes.has_matching_change:
-        patterns = " or ".join(map(quote_for_shell, selection.patterns))
+    if idle_patterns := changes.selector.idle_patterns:
+        patterns = " or ".join(map(quote_for_shell, idle_patterns))
         raise CommandRefused(
             f"{selection.describe()} changed no znode in the subtree that matches {patterns}: nothing was done",
             f"write the whole path, with * for any part of one name. {listing} shows who has changed what",

@@ -15,7 +15,7 @@ from tests.tools.lives.play import Action, Plot, Step, draw_plot, play, shrink
 from zkboot.backup import retention
 from zkboot.history import session_runs, shell_loops
 from zkboot.stream import clock_jumps, compaction, replay, search
-from zkboot.subtree import session_changes
+from zkboot.subtree import selected_writes
 
 SAMPLE = range(80)
 
@@ -141,7 +141,7 @@ def test_a_search_without_an_end_is_noticed(monkeypatch: pytest.MonkeyPatch, sea
         ("silent gap", search, "_describe_end_of_generation", "", [events.all_terminated]),
         ("wrong lineage", search, "_describe_replacement", "", [events.move, events.idle_hours, events.move]),
         ("pruned too much", retention, "select_base_of_window", {}, [events.change_retention, *[events.busy_day] * 8]),
-        ("wrong undo", session_changes, "_is_empty_parent", False, [mistakes.undo_by_rows]),
+        ("wrong undo", selected_writes, "is_empty_parent", False, [mistakes.undo_by_rows]),
         ("wrong row", session_runs, "_is_after_pause", True, [mistakes.undo_by_rows]),
         ("wrong row", shell_loops, "may_be_step", False, [mistakes.undo_by_rows]),
         ("kept too much", compaction, "find_expired_segment_keys", (), [events.busy_day, *[events.idle_days] * 3]),

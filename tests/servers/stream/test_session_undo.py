@@ -34,6 +34,7 @@ from zkboot.history.reader import read_znode_history
 from zkboot.history.restore_point_parser import parse_restore_point
 from zkboot.operator.preconditions import CommandRefused
 from zkboot.settings.keys import Aws, Settings
+from zkboot.stream import fork_markers
 from zkboot.subtree import deletion, live_znodes, planner, reversal, stream_wait, undo
 from zkboot.subtree.diff import THROWAWAY_CHILD, PlannedChange
 from zkboot.subtree.live_ensemble import LiveEnsemble
@@ -115,7 +116,7 @@ class Scene:
         return self.begin(command).comparison
 
     def run(self, command: str = "", meanwhile: Callable[[], object] = lambda: None) -> SubtreeComparison:
-        """Run a command. `end` then has its last lines, and `printed_undo` the last command that takes it back."""
+        """Run a command. `end` then has its last lines, and `printed_undo` the command that takes it back."""
         run = self.begin(command)
 
         def log(sentence: str) -> None:
@@ -143,12 +144,32 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
 
 
 NUMBERS = itertools.count()
+Terminal = Callable[[str], str]
 
 
 @pytest.fixture
 def scene(server: Machine) -> Iterator[Scene]:
     with ensemble.client(server.address, 30) as app, ensemble.client(server.address, 30) as person:
         yield Scene(server, f"/scene{next(NUMBERS)}", app, person)
+
+
+@pytest.fixture
+def terminal(scene: Scene, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> Terminal:
+    """A function that runs and confirms a whole command, and returns its output with its error."""
+    monkeypatch.setattr(subtree_command, "build_world", lambda settings: None)
+    monkeypatch.setattr(subtree_command, "open_backup_buckets", lambda settings: SimpleNamespace(primary=scene.repository))
+    monkeypatch.setattr(LiveEnsemble, "from_settings", lambda world, settings: scene.ensemble)
+    monkeypatch.setattr(planner, "read_cluster_id", lambda world, settings: IDENTITY.cluster_id)
+
+    def run(command: str) -> str:
+        options = parse_command_line([*shlex.split(command)[1:], "--confirm", "orders"])
+        try:
+            subtree_command.restore_subtree(options, Settings("orders", Aws("b")))
+        except ZkbootError as error:
+            return f"{capsys.readouterr().out}FAILED: {error}"
+        return capsys.readouterr().out
+
+    return run
 
 
 def test_only_the_mistake_goes_back_while_an_application_writes_beside_it(scene: Scene) -> None:
@@ -669,7 +690,8 @@ def test_requests_never_come_back_and_counters_never_go_back(scene: Scene) -> No
 
 def test_the_state_of_partitions_and_collections_never_goes_back(scene: Scene) -> None:
     top, broker = scene.top, scene.person
-    states = ["brokers/topics/a", "brokers/topics/a/partitions/0/state", "collections/a/state.json", "collections/a/terms/shard1"]
+    states = ["brokers/topics/a", *(f"brokers/topics/a/partitions/{number}/state" for number in (0, 10, 123))]
+    states += ["collections/a/state.json", "collections/a/terms/shard1"]
     for name in (*states, "aliases.json"):
         scene.app.create(f"{top}/{name}", b"old", makepath=True)
     command = scene.type_command(scene.app.last_zxid + 1, "--delete-newer")
@@ -699,16 +721,119 @@ def test_a_topic_that_is_created_again_stays_as_it_is(scene: Scene, creator: str
 
 
 @pytest.mark.parametrize(("name", "words"), [("a", "1 znode was left as session"), ("controller_epoch", "`leave alone`")])
-def test_an_undo_that_restores_nothing_fails(scene: Scene, name: str, words: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_undo_that_restores_nothing_fails(scene: Scene, name: str, words: str, terminal: Terminal) -> None:
     scene.create(name)
     command = scene.type_command(scene.person.set(f"{scene.top}/{name}", b"wrong").mzxid)
     scene.app.set(f"{scene.top}/{name}", b"good")
-    monkeypatch.setattr(subtree_command, "build_world", lambda settings: None)
-    monkeypatch.setattr(subtree_command, "open_backup_buckets", lambda settings: SimpleNamespace(primary=scene.repository))
-    monkeypatch.setattr(LiveEnsemble, "from_settings", lambda world, settings: scene.ensemble)
-    monkeypatch.setattr(planner, "read_cluster_id", lambda world, settings: IDENTITY.cluster_id)
-    with pytest.raises(ZkbootError, match=f"nothing was restored: .*{words}"):
-        subtree_command.restore_subtree(parse_command_line(shlex.split(command)[1:]), Settings("orders", Aws("b")))
+    assert re.search(f"FAILED: nothing was restored: .*{words}", terminal(command))
+
+
+PARTITION = "brokers/topics/orders/partitions/0/state"
+# What Kafka 3.9 writes: at an earlier time, and now.
+KAFKA_COUNTERS = {
+    "controller_epoch": (b"9", b"21"),
+    "latest_producer_id_block": (
+        b'{"version":1,"broker":0,"block_start":"0","block_end":"999"}',
+        b'{"version":1,"broker":1,"block_start":"5000","block_end":"5999"}',
+    ),
+    PARTITION: (
+        b'{"controller_epoch":9,"leader":1,"version":1,"leader_epoch":2,"isr":[1,0]}',
+        b'{"controller_epoch":21,"leader":0,"version":1,"leader_epoch":14,"isr":[0]}',
+    ),
+}
+STATES = {"brokers/topics/orders": (b"[0]", b"[0,1]"), "collections/orders/state.json": (b"core_node3", b"core_node9")}
+
+
+def write_versions(scene: Scene, client: KazooClient, versions: dict[str, tuple[bytes, bytes]], index: int) -> None:
+    for name, data in versions.items():
+        scene.app.ensure_path(f"{scene.top}/{name}")
+        client.set(f"{scene.top}/{name}", data[index])
+
+
+def test_taking_back_a_restore_brings_kafka_and_solr_to_the_present(scene: Scene, terminal: Terminal) -> None:
+    write_versions(scene, scene.app, KAFKA_COUNTERS | STATES, 0)
+    request = scene.app.create(f"{scene.top}/admin/delete_topics/done", makepath=True)
+    past, point = scene.read(), scene.app.last_zxid + 1
+    write_versions(scene, scene.app, KAFKA_COUNTERS | STATES, 1)
+    scene.app.delete(request)
+    present = scene.read()
+    output = terminal(f"zkboot restore --path {scene.top} --before {point:#x}")
+    assert scene.read() == past
+    (reversal_command,) = re.findall("`(zkboot restore .*?)`", output)
+    assert "is back" in terminal(reversal_command) and scene.read() == present
+
+
+def test_numbers_that_an_old_dump_has_lowered_come_back_and_raised_ones_stay(scene: Scene, terminal: Terminal) -> None:
+    write_versions(scene, scene.app, KAFKA_COUNTERS, 0)
+    scene.create("setting")
+    command = scene.type_command(scene.app.last_zxid + 1)
+    write_versions(scene, scene.person, KAFKA_COUNTERS, 1)
+    present = scene.read()
+    scene.person.set(f"{scene.top}/setting", b"wrong")
+    output = terminal(command)
+    assert scene.read() == present and "has worked" in output and "only if" not in output
+
+    command = scene.type_command(scene.person.last_zxid + 1)
+    write_versions(scene, scene.person, KAFKA_COUNTERS, 0)
+    assert "is back" in terminal(command) and scene.read() == present
+
+
+@pytest.mark.parametrize("deletes_first", [False, True])
+@pytest.mark.parametrize("has_other_change", [False, True])
+def test_a_state_that_may_be_the_mistakes_gets_the_command_that_takes_it_back(
+    scene: Scene, terminal: Terminal, has_other_change: bool, deletes_first: bool
+) -> None:
+    write_versions(scene, scene.app, STATES, 1)
+    scene.app.ensure_path(f"{scene.top}/collections/gone")
+    scene.create("aliases.json")
+    present, command = scene.read(), scene.type_command(scene.app.last_zxid + 1, "--delete-newer")
+    if deletes_first:
+        scene.person.delete(f"{scene.top}/collections/orders/state.json")
+        scene.person.create(f"{scene.top}/collections/orders/state.json")
+    write_versions(scene, scene.person, dict.fromkeys(STATES, (b"{}", b"")), 0)
+    write_versions(scene, scene.person, STATES, 0)
+    scene.person.create(f"{scene.top}/collections/gone/state.json", b"core_node1")
+    if has_other_change:
+        scene.person.set(f"{scene.top}/aliases.json", b"{}")
+    output = terminal(command)
+    assert "has worked" not in output and ("NOT complete" if has_other_change else "FAILED") in output
+    assert all(scene.read()[name] == dumped for name, (dumped, _) in STATES.items())
+    for override in re.findall("only if a person or a script wrote .*, run `(.*)`", output):
+        assert "is back" in terminal(override)
+    assert scene.read() == present and "only if" not in terminal(command)
+
+
+@pytest.mark.parametrize("name", ["controller_epoch", "latest_producer_id_block"])
+@pytest.mark.parametrize("has_other_change", [False, True])
+def test_a_counter_that_has_begun_again_leads_to_kafkas_repair(
+    scene: Scene, terminal: Terminal, name: str, has_other_change: bool
+) -> None:
+    write_versions(scene, scene.app, KAFKA_COUNTERS, 1)
+    command = scene.type_command(scene.app.last_zxid + 1)
+    for deleted in (name, *[PARTITION] * has_other_change):
+        scene.person.delete(f"{scene.top}/{deleted}")
+    write_versions(scene, scene.app, {name: KAFKA_COUNTERS[name]}, 0)
+    output = terminal(command)
+    assert f"has gone back in {scene.top}/{name}" in output and "docs/after-lost-writes.md#kafka\n" in output
+    assert "has worked" not in output
+
+
+@pytest.mark.parametrize("flags", ["", "--dry-run"])
+def test_a_conflict_and_the_reversal_are_printed_once(scene: Scene, terminal: Terminal, flags: str) -> None:
+    scene.create("a", "b")
+    command = scene.type_command(scene.app.last_zxid + 1, flags)
+    for client, name in ((scene.person, "a"), (scene.person, "b"), (scene.app, "b")):
+        client.set(f"{scene.top}/{name}", b"%d" % client.client_id[0])
+    output = terminal(command)
+    assert output.count(f"{scene.top}/b (given other data") == 1
+    assert output.count(f"`zkboot restore --path {scene.top} ") == (not flags)
+
+
+def test_an_undo_writes_nothing_of_a_past_that_the_members_have_left(scene: Scene, terminal: Terminal) -> None:
+    scene.create("a")
+    command = scene.type_command(scene.person.set(f"{scene.top}/a", b"wrong").mzxid)
+    scene.bucket.put(fork_markers.build_marker_key(STREAMS_PREFIX, IDENTITY), b"")
+    assert re.search("FAILED: .*nothing was done.*volume-snapshots", terminal(command)) and scene.read() == {"a": b"wrong"}
 
 
 def test_no_advice_sets_a_counter_back(scene: Scene) -> None:
@@ -728,13 +853,28 @@ def test_a_pattern_keeps_the_good_work_of_the_same_session(scene: Scene) -> None
     person.delete(f"{top}/b/plan")
     person.create(f"{top}/c/plan", b"wrong")
     person.create(f"{top}/c/usage", b"good")
-    with pytest.raises(CommandRefused, match=rf"no znode in the subtree that matches '{top}/\*/plans': nothing was done"):
-        scene.compare(scene.type_command(first, f"--only '{top}/*/plans'"))
+    for right in ("", f"--only '{top}/*/plan'"):
+        with pytest.raises(CommandRefused, match=rf"no znode in the subtree that matches '{top}/\*/plans': nothing was done"):
+            scene.compare(scene.type_command(first, f"{right} --only '{top}/*/plans'"))
     scene.run(scene.type_command(first, f"--only '{top}/*/plan'"))
-    assert f"--only '{top}/*/plan'" in scene.printed_undo
     scene.run_next_command()
     old = dict.fromkeys(["a", "a/plan", "b", "b/plan", "b/usage", "c"], b"old")
     assert scene.read() == old | {"a/usage": b"good", "c/usage": b"good"} and "is back" in scene.end
+
+
+def test_each_printed_command_has_the_patterns_that_it_needs_and_no_other(scene: Scene, terminal: Terminal) -> None:
+    top, person = scene.top, scene.person
+    scene.create("a", "a/plan", "b", "b/plan", "c", "c/usage")
+    command = scene.type_command(scene.app.last_zxid + 1, f"--only '{top}/*/plan' --only '{top}/*/quota'")
+    for name in ("a/plan", "b/plan", "c/usage"):
+        person.set(f"{top}/{name}", b"person")
+    person.create(f"{top}/c/quota", b"person")
+    scene.app.set(f"{top}/b/plan", b"app")
+    before, output = scene.read(), terminal(command)
+    reversal_command, wider, _, finish = re.findall("`(zkboot restore .*?)`", output)
+    assert "is back" in terminal(reversal_command) and scene.read() == before
+    assert "has worked" in terminal(finish) and "is back" in terminal(wider)
+    assert scene.read() == dict.fromkeys(["a", "a/plan", "b", "b/plan", "c"], b"old") | {"c/usage": b"person"}
 
 
 def test_a_znode_that_zkboot_delete_has_removed_again_stays_deleted(scene: Scene) -> None:

@@ -146,7 +146,7 @@ def history_since(life: Life, question: Question, since: Question, top: str) -> 
     for row in rows.read_rows(life, answer, end):
         # A bucket that lacks the stream after a restore may still show the past that the restore has discarded.
         if undos.run_command(life, row, "--dry-run").error and row.last in life.cluster.state.ancestry():
-            is_in_old_logs = row.changes[0].state not in holdings.streamed
+            is_in_old_logs = row.changes[0].state in holdings.spare - holdings.streamed
             is_excused = question.bucket.damage_read or not question.bucket.is_reachable or is_in_old_logs
             require(is_excused, "useless advice", f"{row.command} fails")
     return answer

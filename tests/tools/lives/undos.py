@@ -73,13 +73,12 @@ def _judge_undo(life: Life, row: Row, answer: Answer, start: State, tree: Tree) 
             require(result == now or path in parents, "wrong undo", f"it writes the {field} of {path}")
         elif path in parents and not _is_work(own[0]):
             continue  # the row has created or deleted an empty parent, which may stand for an emptied container
-        elif not own[0].found and _has_replaced_other_work(row, path, since):
-            continue  # a client has made the row's new znode its own, and the other field brings that work back
         elif not own[0].found:
-            may_write = "--delete-newer" in row.command or path in parents  # it may have replaced a container that it emptied
+            # It may have replaced a container that it emptied. And a client's data in the new znode needs that znode's ACLs.
+            may_write = "--delete-newer" in row.command or path in parents or (field == "acl" and now == MISSING)
             require(result == now or may_write, "wrong undo", f"it writes the new {path}")
             is_named = path in listed["keep"] or path in listed["conflicts"] or _was_undone(own[0], later, field)
-            is_gone = result == MISSING or own[-1].write.op is Op.DELETE
+            is_gone = result == MISSING or (own[-1].write.op is Op.DELETE and result == now)
             require(is_gone or is_named or path in parents, "silent conflict", f"the new {path} stays")
         elif path not in start.tree and (branch := _find_deleted_branch(own[-1], since, row, start.tree)):
             life.counts["deleted branches"] += 1
@@ -100,6 +99,8 @@ def _judge_undo(life: Life, row: Row, answer: Answer, start: State, tree: Tree) 
         elif result != now and not returns_as_parent:
             left = _read(own[-1].state.tree.get(path), field)
             is_unseen = listed["stream_warning"] and now in (MISSING, left)
+            if field == "acl" and left == MISSING != now:  # a client's ACLs have ended with their znode
+                later = list(takewhile(lambda change: change.write.op not in DELETES, reversed(later)))[::-1]
             require(_is_as_left(left, now, later) or is_unseen, "wrong undo", f"it overwrites later work in {path}")
             life.counts["ephemeral znodes set back"] += own[0].found.kind == "ephemeral"
             if field == "data" and now == MISSING:
@@ -123,12 +124,6 @@ def _is_other_work(change: Change, path: str, own: list[Change]) -> bool:
     return change.write.path == path and change not in own and not _repeats_value(change)
 
 
-def _has_replaced_other_work(row: Row, path: str, since: list[Change]) -> bool:
-    own = [change for change in since if change.write.path == path and change in row.changes]
-    between = since[since.index(own[0]) : since.index(own[-1])]
-    return any(change.write.op not in DELETES and _is_other_work(change, path, own) for change in between)
-
-
 def _find_deleted_branch(own: Change, since: list[Change], row: Row, tree: Tree) -> str:
     """Return a parent that another client has deleted after this change of the row; "" if there is none.
 
@@ -142,7 +137,7 @@ def _find_deleted_branch(own: Change, since: list[Change], row: Row, tree: Tree)
         by_others = [change for change in writes[start:] if change not in row.changes and not is_restore(change.state)]
         if not by_others or by_others[0] is not writes[start] or writes[start].write.op is not Op.DELETE:
             continue
-        has_own_data = any(c.write.data for c in writes[start + 1 :] if c.write.op is not Op.SET_ACL and not is_restore(c.state))
+        has_own_data = any(write.data for _, write in by_others[1:] if write.op is not Op.SET_ACL)
         is_filled = any(is_restore(c.state) and c.write.data and c.found and not c.found.data for c in writes[start:])
         if parent not in tree or (tree[parent].data and has_own_data and not is_filled and writes[start + 1] in by_others):
             return parent
