@@ -4,7 +4,7 @@ import re
 from collections.abc import Callable, Iterable
 from typing import NamedTuple, Protocol
 
-from zkboot.errors import UnknownFact, UsageError, ZkbootError, remaining_work_on_signal
+from zkboot.errors import EndedBySignal, UnknownFact, UsageError, ZkbootError, remaining_work_on_signal
 from zkboot.rescue import bring_back, give_up, questions
 from zkboot.rescue.facts import RescueFacts
 from zkboot.rescue.questions import Question
@@ -122,13 +122,27 @@ def _take_steps_until_done(
 
 def _take_step(cluster: Cluster, step: Step, consent: Consent, log: Callable[[str], None]) -> None:
     log(f"step: {step}")
+    if step.operation in RECOVERIES:
+        _recover(cluster, step, consent, log)
+        return
     try:
         cluster.take_step(step, consent)
     except UnknownFact as error:
-        if step.operation in RECOVERIES:  # the member may be at work, and the error says how to find out
-            raise
         _raise_if_permanent(error)
         log(f"the step has failed, and is tried again: {error.problem}")
+
+
+def _recover(cluster: Cluster, step: Step, consent: Consent, log: Callable[[str], None]) -> None:
+    """A recovery is not tried again, because the member may be at work. Its own "nothing was done" is not true of the rescue."""
+    try:
+        cluster.take_step(step, consent)
+    except EndedBySignal as ended:
+        raise EndedBySignal(ended.signal_number, f"{REPEAT_ADVICE}. The recovery says: {ended.remaining_work}") from None
+    except ZkbootError as error:
+        facts = cluster.gather_facts()
+        if facts.record.generation == consent.generation:
+            raise _with_context(error, "the hosts are given up, but the recovery says: ", facts) from error
+        log(f"generation {facts.record.generation} has begun, although the recovery says: {error.problem}")
 
 
 def _raise_if_permanent(error: UnknownFact) -> None:

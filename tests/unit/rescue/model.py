@@ -67,6 +67,7 @@ class Model:
         self.intent: Intent | None = None
         self.failed_calls: tuple[str, ...] = ()
         self.choices: list[str] | None = None  # in place of those that the halt would offer
+        self.record_written_at = 0.0
         self.taken: list[Step] = []
         self.violations: list[str] = []
         self.looks = 0
@@ -223,6 +224,7 @@ class Model:
             refreshes=(InstanceRefresh("InProgress", 0, "", 0.0),) * self.is_refreshing,
             activities=tuple(ScalingActivity(f"Launching a new EC2 instance: {i.id}", "", "", 0.0) for i in self.instances),
             suspended_processes=tuple(SuspendedProcess(GROUP, name) for name in sorted(self.suspended)),
+            record_written_at=self.record_written_at,
             failed_calls=self.failed_calls,
             reports=reports,
         )

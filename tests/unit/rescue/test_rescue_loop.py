@@ -229,6 +229,7 @@ OBSTACLES = {
     ),
     "a failed call": (lambda model: setattr(model, "failed_calls", ("logs: throttled",)), [BRING_BACK, GIVE_UP], "throttled"),
     "no data": (lose_all_data, [GIVE_UP], "no data is known outside the dead hosts"),
+    "a boot": (lambda model: setattr(model["i-2"], "boot_ticks", 9), [GIVE_UP], "i-2 is booting"),
     "a stopped host": (lambda model: setattr(model["i-2"], "state", "stopped"), [GIVE_UP], "--accept-data-loss --instance i-2"),
 }
 
@@ -335,3 +336,53 @@ def test_an_outage_without_dead_hosts_is_left_to_status() -> None:
     model["i-1"].has_server = model["i-2"].has_server = False
     result = type_command(model, BRING_BACK, answer=pytest.fail)
     assert result.code == EXIT_WAITING and "see `zkboot status`" in result.error
+
+
+def test_no_host_is_stopped_while_the_silent_ones_that_pass_their_checks_may_be_a_quorum() -> None:
+    model = Model(3, 3, Switches(launch_before_terminate=True, marks_late=True))
+    model["i-2"].is_impaired = model["i-3"].is_impaired = False
+    assert "a quorum may still serve" in type_command(model, BRING_BACK).error and model.taken == []
+
+
+def test_a_stopped_host_is_started_although_an_adoption_has_begun() -> None:
+    model = Model(3, 2)
+    model.before_look = lambda look: model.suspended.add("Terminate") if model["i-2"].state == "stopping" else None
+    assert "adoption" in type_command(model, BRING_BACK).error
+    assert model["i-2"].state == "running" and model.suspended >= PROCESSES
+
+
+def test_a_halt_from_before_the_last_change_of_the_record_is_not_answered() -> None:
+    model = Model(3, 2)
+    model.record_written_at = model.now + 1000
+    assert type_command(model, GIVE_UP).code == EXIT_WAITING and Operation.RESEED not in {step.operation for step in model.taken}
+
+
+def test_a_survivor_with_older_data_than_the_question_named_is_not_reseeded() -> None:
+    model = Model(5, 3)
+    model["i-4"].zxid = DISK_ZXID - 1
+    result = type_command(model, GIVE_UP)
+    assert result.code == EXIT_HALTED and "`zkboot reseed` on i-4" in result.error and not model.has_quorum
+
+
+@pytest.mark.parametrize("failure", [ZkbootError("nothing was done"), EndedBySignal(signal.SIGINT, "nothing was done")])
+def test_a_failed_recovery_does_not_say_that_the_rescue_has_done_nothing(failure: BaseException) -> None:
+    def fail(step: Step) -> None:
+        if step.operation is Operation.RESEED:
+            raise failure
+
+    model = Model(3, 2)
+    model.before_step = fail
+    result = type_command(model, GIVE_UP)
+    assert result.code != EXIT_DONE and "recovery says: nothing was done" in result.error
+
+
+def test_a_recovery_that_another_operator_has_just_run_is_no_failure() -> None:
+    def run_other(step: Step) -> None:
+        if step.operation is Operation.RESEED:
+            model.before_step = lambda step: None
+            type_command(model, GIVE_UP)
+            raise ZkbootError("another recovery has begun meanwhile")
+
+    model = Model(3, 2)
+    model.before_step = run_other
+    assert type_command(model, GIVE_UP).code == EXIT_DONE and is_finished(model) and model.violations == []
