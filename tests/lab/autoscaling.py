@@ -49,9 +49,10 @@ Health
 - Auto Scaling replaces an instance in service that is stopping, stopped or terminated, fails EC2's status checks, or was set
   unhealthy ("Health checks for Auto Scaling instances"). The lab takes the grace period to be over, and checks no data volume.
 - While `HealthCheck` is suspended, no instance is marked unhealthy. While `ReplaceUnhealthy` is suspended, no marked instance is
-  replaced ("Suspend and resume a process for an Auto Scaling group"). Guess: a replacement that has begun goes on.
+  replaced ("Suspend and resume a process for an Auto Scaling group"). Guess: a termination that has begun goes on.
 - With the account setting `launchBeforeTerminate` (`launch_before_terminate`), an unhealthy instance that still runs stays in
-  service until one more instance is in service (the guide's page on that setting, of 2026). Guess: one at a time.
+  service until one more instance is in service (the guide's page on that setting, of 2026). Guess: one at a time, and a
+  suspension keeps a successor that is launched already.
 - The checks begin when an instance is in service ("How lifecycle hooks work"). Guess: an instance that dies in Pending:Wait
   therefore counts as capacity until its hook ends.
 - Instances that fail the status checks are replaced one at a time, the next one only when the successor is in service ("How
@@ -410,11 +411,12 @@ class AutoScaling:
 
     def _awaits_successor(self, state: InstanceState) -> bool:
         """Return whether the account setting keeps this unhealthy instance until one more instance is in service."""
-        return (
-            self.launch_before_terminate
-            and (state.lifecycle_state, state.health_status, state.instance.state) == ("InService", "Unhealthy", "running")
-            and not is_suspended(state.auto_scaling_group, "ReplaceUnhealthy")
-        )
+        group = state.auto_scaling_group
+        if not self.launch_before_terminate or (state.lifecycle_state, state.health_status) != ("InService", "Unhealthy"):
+            return False
+        if is_suspended(group, "ReplaceUnhealthy"):
+            return len(non_terminating_instances(group)) > group.desired_capacity
+        return bool(state.instance.state == "running")
 
     def _check_deadlines(self, state: InstanceState) -> None:
         for hook, wait in list(self._waits.get(state.instance.id, {}).items()):

@@ -118,9 +118,10 @@ def test_dead_hosts_come_back_with_every_write(night: Night, size: int, dead_cou
         assert unconfirmed.code == EXIT_USAGE and zk.asg.suspended_processes == []
         assert parse_and_validate(night.rescue("--json").out, "message")
         night.assert_nothing_is_left()
-        assert [machine for machine in dead if machine.on] == in_service
+        assert not any(machine.on for machine in dead if machine not in in_service)
         night.wait_until_replaced(size)
-        assert {night.region.lifecycle(machine) for machine in in_service} == {"InService"}
+        replaced = [machine for machine in in_service if night.region.lifecycle(machine) != "InService"]
+        assert len(replaced) <= (switch == "launch_before_terminate"), "only an early successor may take a returned host's place"
     assert_generation_created(zk, 1)
     assert "nothing was done, because a quorum serves" in night.rescue().out
 

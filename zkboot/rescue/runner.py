@@ -110,6 +110,8 @@ def _take_steps_until_done(
         if step := next((step for step in plan.steps if step not in tried), None):
             tried.add(step)
             _take_step(cluster, step, consent, log)
+            if step.operation is Operation.SUSPEND:  # a termination that Auto Scaling has just decided must show before a stop
+                cluster.sleep(2 * POLL_INTERVAL_SECONDS)
             continue
         awaited = plan.waiting_for or f"the effect of the step: {plan.steps[0]}"
         if cluster.monotonic() >= deadline:

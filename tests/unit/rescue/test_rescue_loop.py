@@ -386,3 +386,15 @@ def test_a_recovery_that_another_operator_has_just_run_is_no_failure() -> None:
     model = Model(3, 2)
     model.before_step = run_other
     assert type_command(model, GIVE_UP).code == EXIT_DONE and is_finished(model) and model.violations == []
+
+
+def test_a_termination_that_shows_only_after_the_suspension_is_seen_before_the_stop() -> None:
+    model = Model(3, 2, Switches(stop_ends_hook=True))
+    pass_time = model.sleep
+
+    def show_termination(seconds: float) -> None:
+        model["i-2"].lifecycle = "Terminating:Wait"
+        pass_time(seconds)
+
+    model.sleep = show_termination
+    assert type_command(model, BRING_BACK).code == EXIT_HALTED and model["i-2"].state == "running"
