@@ -9,7 +9,17 @@ from typing import NamedTuple
 import pytest
 
 from tests.unit.rescue.model import BUCKET_ZXID, DISK_ZXID, PROCESSES, Model, Switches
-from zkboot.errors import EXIT_DONE, EXIT_FAILED, EXIT_HALTED, EXIT_USAGE, EXIT_WAITING, EndedBySignal, UsageError, ZkbootError
+from zkboot.errors import (
+    EXIT_DONE,
+    EXIT_FAILED,
+    EXIT_HALTED,
+    EXIT_USAGE,
+    EXIT_WAITING,
+    EndedBySignal,
+    UnknownFact,
+    UsageError,
+    ZkbootError,
+)
 from zkboot.model import Intent
 from zkboot.rescue import runner
 from zkboot.rescue.runner import BRING_BACK, GIVE_UP, Form
@@ -398,3 +408,26 @@ def test_a_termination_that_shows_only_after_the_suspension_is_seen_before_the_s
 
     model.sleep = show_termination
     assert type_command(model, BRING_BACK).code == EXIT_HALTED and model["i-2"].state == "running"
+
+
+def test_a_silent_host_without_a_confirmed_fault_is_not_given_up_with_the_others() -> None:
+    model = Model(3, 2, Switches(marks_late=True))
+    model["i-2"].is_impaired = False
+    assert "it is not confirmed that i-2" in type_command(model, GIVE_UP).error and model.taken == []
+
+
+def test_the_processes_stay_suspended_until_the_returned_host_is_healthy() -> None:
+    def throttle(step: Step) -> None:
+        if step.operation is Operation.SET_HEALTHY:
+            raise UnknownFact("autoscaling:SetInstanceHealth: Throttling")
+
+    model = Model(3, 2)
+    model.before_step = throttle
+    assert type_command(model, BRING_BACK).code == EXIT_WAITING and model.has_quorum and model.suspended == PROCESSES
+
+
+def test_no_host_is_given_up_while_the_survivor_of_a_scale_in_may_serve_alone() -> None:
+    model = Model(3, 2)
+    describe = model._describe
+    model.size, model._describe = 1, lambda instance: describe(instance)._replace(metrics={})
+    assert "a quorum may still serve" in type_command(model, GIVE_UP).error and model.taken == []
