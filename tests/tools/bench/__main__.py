@@ -24,6 +24,7 @@ from tests.tools.bench.quiet import quiet
 from tests.tools.bench.scale import scale
 from tests.tools.bench.silent import silent
 from tests.tools.bench.undo import undo
+from tests.tools.bench.versions import versions
 
 
 class Measurement(NamedTuple):
@@ -69,6 +70,7 @@ MEASUREMENTS = {
     "lost": Measurement("the seconds of writes that are lost with all disks", lost, 1),
     "busy": Measurement("a million znodes at 5,000 transactions a second: restore, show, history", busy.busy, 4),
     "undo": Measurement("restore --path of 100,000 znodes, with --session and without it", undo, 6, samples=3),
+    "versions": Measurement("what a CuratorCache feels of the former versions that an undo brings back", versions, 4, samples=3),
     "aged": Measurement("show and the plan of a restore, on a bucket of 60 days and of one day", aged.aged, 6),
     "memory": Measurement("each command's memory on the largest tree, against its limit", memory.memory, 6, samples=1),
     "tls": Measurement("what TLS costs: starts, writes, reads, connections, memory", tls.tls, 2),

@@ -70,6 +70,7 @@ def undo(samples: int, step: Step) -> Figures:
         zk.wait_serving(1)
         with ensemble.client(zk.leader().address, 30) as client:
             write_each(PATHS, lambda path: client.create_async(path, os.urandom(DATA_BYTES)))
+        plain_of_deleted: tuple[float, ...] = ()
         for name, mistake in MISTAKES.items():
             plain, first, second = [], [], []
             for _ in range(samples):
@@ -84,3 +85,7 @@ def undo(samples: int, step: Step) -> Figures:
                 ("  the memory of a second run", "mib", "MiB", second, first, "the first run"),
             ):
                 yield Figure(what, unit, *(tuple(getattr(used, field) for used in runs) for runs in (ours, theirs)), other)
+            plain_seconds = tuple(used.wall for used in plain)
+            if plain_of_deleted:
+                yield Figure("  the restore without --session", "s", plain_seconds, plain_of_deleted, "that of deleted znodes")
+            plain_of_deleted = plain_of_deleted or plain_seconds
