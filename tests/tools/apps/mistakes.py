@@ -242,11 +242,8 @@ def require_messages(kafka: Kafka, operator: Operator, topic: str, *expected: st
 
 
 def kafka_deleted_topic(kafka: Kafka, operator: Operator) -> None:
-    """Kafka deletes a topic on request. The controller's row also has the end of that request, and another topic's creation.
-
-    Both must stay: with the request, the next controller would delete the topic again.
-    """
-    find_command = delete_topic(kafka, operator, "deleted", partial(request_deletion, kafka, "deleted"))
+    """Kafka's tool deletes a topic. The controller's row also has the creation of another topic, which must stay."""
+    find_command = delete_topic(kafka, operator, "deleted", partial(run_kafka_topics, kafka, "--delete --topic deleted"))
     operator.until(partial(kafka.ensure, "unrelated"))
     operator.until(partial(kafka.put, "unrelated", "kept"))
     operator.run(find_command())
@@ -258,11 +255,12 @@ def kafka_deleted_topic(kafka: Kafka, operator: Operator) -> None:
 
 
 def kafka_topic_created_again(kafka: Kafka, operator: Operator) -> None:
-    """Kafka's tool deletes a topic, and a producer creates it again. It keeps its new messages, and gets its former setting.
+    """Kafka deletes a topic on request, and a producer creates it again. It keeps its new messages, and gets its former setting.
 
+    The controller's row also has the deletion of the request. If that came back, the controller would delete the new topic.
     Any broker may create the topic. If that is not the controller, the setting is a conflict with a command of its own.
     """
-    find_command = delete_topic(kafka, operator, "again", partial(run_kafka_topics, kafka, "--delete --topic again"))
+    find_command = delete_topic(kafka, operator, "again", partial(request_deletion, kafka, "again"))
     operator.until(partial(kafka.put, "again", LARGE_MESSAGE))
     done = operator.type_command(find_command(), *CONFIRM)
     if "leave alone /kafka/brokers/topics/again " not in done.stdout:
