@@ -66,8 +66,7 @@ class Write(NamedTuple):
         if self.left is None and (new is None or new.kind == "ephemeral"):
             return self._replace(is_deleted_again=not has_expired)
         if self.left is None and old is None and is_empty_parent(new):
-            # The ACLs that a client has given to a former empty parent have ended with that znode.
-            return self._replace(empty_parent=new, is_deleted_again=False, is_overtaken=self.is_overtaken and is_data)
+            return self._replace(empty_parent=new, is_deleted_again=False)
         if self.left and old and new and _has_same_value(old, new, is_data):
             return self
         return self._replace(is_overtaken=True)
@@ -166,6 +165,8 @@ class SelectedWrites:
     ) -> bool:
         """Note a change that is not selected, and return whether it may be in the way of the undo."""
         is_in_the_way = False
+        if old is None and not is_restore and is_empty_parent(new):
+            self._forget_acls_of_empty_parents(path)
         for writes in self._parts_by_action.get(action, self._parts):
             if write := writes.get(path):
                 if is_restore:
@@ -178,6 +179,12 @@ class SelectedWrites:
                 # One object for the data and the ACLs saves memory in a second run.
                 writes[path] = self.data[path] if write == self.data.get(path) else write
         return is_in_the_way
+
+    def _forget_acls_of_empty_parents(self, path: str) -> None:
+        """ACLs that a client has given to an empty parent end with that znode, unless it has had a client's data too."""
+        data, acls = self[path]
+        if data and acls and acls.is_overtaken and not (data.left or acls.left or data.is_overtaken):
+            self.acls[path] = acls._replace(is_overtaken=False)
 
     def note_unblocking(self, path: str, unblocked: Znode | None) -> bool:
         """Take the unblocking of a created parent for a part of its creation. Return whether that creation is selected."""

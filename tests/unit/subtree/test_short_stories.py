@@ -4,7 +4,18 @@ import itertools
 
 import pytest
 
-from tests.unit.subtree.short_stories import APP, PERSON, SETUP, UNDO, World, begin_story, list_broken_invariants, list_stories
+from tests.unit.subtree.short_stories import (
+    APP,
+    PERSON,
+    REVERSAL,
+    SETUP,
+    UNDO,
+    Step,
+    World,
+    begin_story,
+    list_broken_invariants,
+    list_stories,
+)
 
 PARENT, CHILD, GRANDCHILD, SIBLING = "/p", "/p/c", "/p/c/g", "/p/s"
 # The znodes that a story may write, with their kinds at its beginning, and the most steps in `make test`.
@@ -32,8 +43,17 @@ def test_each_story_keeps_the_invariants(tree, more_steps):
     assert not broken, "\n".join(f"{'; '.join(map(str, steps))}\n    {words}" for steps, words in shortest)
 
 
+def test_a_parent_that_only_the_mistake_has_created_again_brings_no_branch_back():
+    story = begin_story({PARENT: "persistent", CHILD: "persistent"})
+    for step in ((PERSON, "delete", CHILD), (APP, "delete", PARENT), (PERSON, "create", PARENT)):
+        story = story.after(Step(*step))
+    target, _ = story.world.undo(PERSON, story.start)
+    assert not story.world.tree and [conflict.path for conflict in target.conflicts] == [PARENT]
+
+
 EPOCH = "/controller_epoch"
-COUNTER_STEPS = list(itertools.product((PERSON, APP), (None, b"3", b"7", b"9", b"junk")))  # None deletes the counter
+NUMBERS = (b"3", b"7", b"9")
+COUNTER_STEPS = [*itertools.product((PERSON, APP), NUMBERS), (PERSON, b"junk"), (PERSON, None)]  # None deletes the counter
 
 
 def read_epoch(world):
@@ -49,9 +69,6 @@ def test_no_story_lowers_a_counter_or_leaves_it_wrong_in_silence(length):
         for writer, data in steps:
             if data or EPOCH in world.tree:
                 world.commit(writer, "delete" if not data else "set" if EPOCH in world.tree else "create", EPOCH, data)
-        # The application itself never lowers or deletes its counter. After the person's writes, it counts on from anywhere.
-        if any(writer == APP and data in (None, b"junk") for writer, data in steps):
-            continue
         after = world.copy()
         target, _ = after.undo(PERSON, start)
         doubtful_writes, fallen_paths = target.kept_znodes
@@ -61,8 +78,10 @@ def test_no_story_lowers_a_counter_or_leaves_it_wrong_in_silence(length):
         assert result is not None or doubtful_writes, steps
         if steps[0] in ((PERSON, None), (PERSON, b"3")):
             assert result is None or result >= 7 or fallen_paths, steps
+        if steps[:2] == ((PERSON, None), (APP, b"3")):  # numbers have repeated, however far the application counts afterwards
+            assert fallen_paths, steps
         if all(writer == PERSON and data != b"junk" for writer, data in steps):
             assert result == max(7, *(int(data or 0) for _, data in steps)) and not doubtful_writes and not fallen_paths, steps
         if len(after.log) > len(world.log):
-            after.undo(UNDO, world, "reversal")
+            after.undo(UNDO, world, REVERSAL)
             assert read_epoch(after) == before, steps
