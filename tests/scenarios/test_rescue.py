@@ -90,7 +90,7 @@ class Night:
 @pytest.fixture
 def night(stage: Stage, monkeypatch: pytest.MonkeyPatch) -> Iterator[Night]:
     stage.close()  # one process can emulate only one region at a time
-    monkeypatch.setattr(current_metrics, "MIN_OVERDUE_SECONDS", 15.0)
+    monkeypatch.setattr(current_metrics, "compute_overdue_seconds", lambda recover_interval: 25.0)
     monkeypatch.setattr(runner, "POLL_INTERVAL_SECONDS", 1.0)
     with open_stack_region() as region, ship_metrics_to_log_group(region) as journal, region.signed_in("rescuer"):
         SsmAgents(region, monkeypatch)
