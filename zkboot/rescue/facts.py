@@ -6,7 +6,7 @@ from enum import StrEnum
 from functools import cached_property
 from typing import NamedTuple
 
-from zkboot.model import BackupSummary, ClusterRecord, GenerationState, majority_of
+from zkboot.model import BackupSummary, ClusterRecord, GenerationState, ReportedState, majority_of
 from zkboot.policy.ranking import DataCopy, candidates_on_disk, sort_newest_first
 from zkboot.remote import outage
 from zkboot.remote.fact_types import ACTIVE_REFRESH_STATUSES, ClusterFacts, GroupInstance
@@ -125,7 +125,11 @@ class RescueFacts:
         return self.record.seed in ids if self.is_seeding else len(ids) >= majority_of(len(self.voter_ids))
 
     def _reports_no_data(self, host: Host) -> bool:
-        return not self.is_seeding and host.member.has_fresh_report and self.cluster.reports[host.id].data is None
+        """The report of an empty disk is not repeated. It is a promise, and holds until it is replaced."""
+        report = self.cluster.reports.get(host.id)
+        if self.is_seeding or report is None or report.data is not None:
+            return False
+        return host.member.has_fresh_report or (host.condition is Condition.ALIVE and report.holds is ReportedState.STOPPED)
 
     @property
     def enough_voters_are_up(self) -> bool:

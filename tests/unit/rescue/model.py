@@ -245,6 +245,6 @@ class Model:
             group=GROUP,
             unhealthy=instance.unhealthy,
             is_overdue=not instance.is_alive,
-            has_fresh_report=instance.is_alive and not self.has_quorum,
+            has_fresh_report=instance.is_alive and instance.zxid is not None and not self.has_quorum,
             booting_since=instance.started_at if instance.boot_ticks else None,
         )
