@@ -144,8 +144,8 @@ def list_hosts_to_name(facts: RescueFacts, named: Container[str]) -> list[Host]:
 
 
 def advise_naming(hosts: list[Host]) -> str:
-    flags = " ".join(f"--instance {host.id}" for host in hosts)
-    return f"`zkboot rescue {flags}` stops and starts {list_ids(hosts)} too. {HOOK_RISK}"
+    instances = " --instance ".join(host.id for host in hosts)
+    return f"`zkboot rescue --instance {instances}` stops and starts {list_ids(hosts)} too. {HOOK_RISK}"
 
 
 def _explain_dead_end(facts: RescueFacts, consent: Consent) -> ZkbootError:

@@ -75,10 +75,10 @@ def _refuse_if_hosts_may_return(facts: RescueFacts, doomed: list[Host]) -> None:
     """Raise an error if another instance is missing too. The recovery would wait for it, and it may have the newest data."""
     others = [host for host in facts.hosts if host.is_missing and host not in doomed]
     if off := [host for host in others if host.is_off]:
-        flags = " ".join(f"--instance {host.id}" for host in facts.hosts if host.is_off)
+        instances = " --instance ".join(host.id for host in facts.hosts if host.is_off)
         raise Halted(
             f"somebody may be bringing {describe_conditions(off)} back",
-            f"`zkboot rescue` starts such a host, and `zkboot rescue --accept-data-loss {flags}` deletes its disk",
+            f"`zkboot rescue` starts such a host, and `zkboot rescue --accept-data-loss --instance {instances}` deletes its disk",
         )
     # A new instance that hangs in its launch has no data, and its launch hook ends it.
     if undecided := [host for host in others if host.id in facts.voter_ids or not host.member.is_launching]:

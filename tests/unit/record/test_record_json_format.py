@@ -83,8 +83,9 @@ records = st.builds(
     intent=st.none() | st.builds(Intent, st.sampled_from(json_format.INTENT_COMMANDS), words, st.just("") | words, instants),
     restart=st.builds(RollingRestart, st.lists(words, max_size=3).map(tuple), st.just("") | words),
     replacement=st.none() | st.builds(ReplacementRequest, words, instants),
-    origin=st.none() | st.builds(GenerationOrigin, instants, counts, st.booleans(), st.none() | counts),
-    losses=st.lists(st.builds(DataLoss, st.integers(1, 99), instants, counts), max_size=2).map(tuple),
+    origin=st.none()
+    | st.builds(GenerationOrigin, instants, counts, st.booleans(), st.none() | counts, st.none() | counts, st.none() | instants),
+    losses=st.lists(st.builds(DataLoss, st.integers(1, 99), instants, counts, st.none() | instants), max_size=2).map(tuple),
 )
 
 CONFIGURATION = Configuration(0x100000003, (Server(4, "10.0.0.4"), Server(12, "fd00::12", Role.OBSERVER)))
