@@ -15,7 +15,7 @@ class FormerParents:
         self._needed_paths: set[str] = set()  # the ancestors of the znodes that the selected sessions have deleted
         self._znodes: dict[str, Znode] = {}
         self.emptied_paths: set[str] = set()  # the containers that would have kept a child without the selected deletions
-        self.created_paths: set[str] = set()  # the parents that the selected sessions have created, and that have no former ACLs
+        self._created_paths: set[str] = set()  # the parents that the selected sessions have created
 
     def is_needed(self, path: str) -> bool:
         return path in self._needed_paths
@@ -37,10 +37,14 @@ class FormerParents:
             undone = without_data(undone)
         former = self._znodes.get(path)
         if former is None or not (is_empty_parent(znode) or writes.has_wrong_data_only or znode.kind == "ephemeral"):
-            (self.created_paths.add if writes.is_creation else self.created_paths.discard)(path)
+            (self._created_paths.add if writes.is_creation else self._created_paths.discard)(path)
             self._znodes[path] = _with_highest_counter(undone, former or znode, znode)
         else:
             self._znodes[path] = _with_highest_counter(former, znode)
+
+    def has_wrong_acls(self, path: str, parent: Znode) -> bool:
+        """Whether this parent has the ACLs with which the selected sessions have created it, because it never had others."""
+        return path in self._created_paths and parent.acl == self._znodes[path].acl
 
     def with_highest_counter(self, path: str, found: Znode) -> Znode:
         return _with_highest_counter(found, self._znodes.get(path, found))

@@ -178,6 +178,8 @@ class SelectedWrites:
                     is_in_the_way = True
                 # One object for the data and the ACLs saves memory in a second run.
                 writes[path] = self.data[path] if write == self.data.get(path) else write
+        if is_restore and old is None:
+            self._note_returned_acls(path, new)
         return is_in_the_way
 
     def _forget_acls_of_empty_parents(self, path: str) -> None:
@@ -185,6 +187,12 @@ class SelectedWrites:
         data, acls = self[path]
         if data and acls and acls.is_overtaken and not (data.left or acls.left or data.is_overtaken):
             self.acls[path] = acls._replace(is_overtaken=False)
+
+    def _note_returned_acls(self, path: str, created: Znode | None) -> None:
+        """A client's data in a znode that the selected sessions have created comes back with the ACLs of that creation."""
+        data, acls = self[path]
+        if data and acls and data.found and data.is_undone and not (acls.found or acls.left):
+            self.acls[path] = acls._replace(left=created, is_overtaken=False, later_sessions=())
 
     def note_unblocking(self, path: str, unblocked: Znode | None) -> bool:
         """Take the unblocking of a created parent for a part of its creation. Return whether that creation is selected."""

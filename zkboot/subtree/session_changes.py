@@ -84,7 +84,8 @@ class SessionChanges:
         if not is_selected:
             if self.ephemeral_writes.note_later(header, action, path, old, new, header.session in self.restore_sessions):
                 self.row_ends.note_overtaking(header)
-            self._note_write(header, action, path, old, new, is_selected)
+            if old is None or new is None:
+                self._note_write(header, action, path, old, new, is_selected)
         elif foreign and new:
             self.ephemeral_writes.note_selected(header, action, path, old, new)
         elif foreign:
@@ -112,6 +113,8 @@ class SessionChanges:
         has_counted = znode.stat.children_ever_created and (is_selected or path in self.writes.data)
         if not (has_counted or self.parents.is_needed(path)):
             return
+        if is_selected:
+            self.parents.emptied_paths.discard(path)
         writes = self.writes[path]
         self.parents.note_deletion(path, znode, writes)
         if header.kind == DELETE_CONTAINER or self.selector.selection.find_range(header.session, "deleted", header.zxid):

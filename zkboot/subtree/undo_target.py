@@ -168,7 +168,8 @@ class _Draft:
                 self.znodes[path] = parent
                 if now is None:
                     self.conflicts.pop(path, None)
-                    self.created_paths |= {path} & parents.created_paths
+                if parents.has_wrong_acls(path, parent):
+                    self.created_paths.add(path)
 
     def _find_missing_parent(self, path: str) -> Znode | None:
         return self._only_as_parents.get(path) or self._live.streamed.get(path)
