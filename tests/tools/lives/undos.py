@@ -86,6 +86,8 @@ def _judge_undo(life: Life, row: Row, answer: Answer, start: State, tree: Tree) 
             require(result == MISSING or is_unseen, "wrong undo", f"{path} comes back, although {branch} was deleted since")
             is_named = any(is_in_subtree(path, name) for name in listed["conflicts"]) or _was_undone(own[0], later, field)
             require(is_named or is_unseen, "silent conflict", f"{path} stays deleted")
+        elif field == "acl" and result in _list_acls_of_emptied_container(own[0], since, row):
+            continue  # without the row, the container would have stayed, and no client would have created a parent there
         elif result != _read(own[0].found, field):
             life.counts["conflicts"] += 1
             has_other_writer = path in taken or any(_is_other_work(change, path, own) for change in since)
@@ -118,6 +120,16 @@ def _list_lasting_changes(end: State, first_zxid: int) -> list[Change]:
         return not change.is_ephemeral and "/zkboot" not in change.write.path
 
     return list(filter(lasts, (Change(state, write) for state in list_states(end, first_zxid) for write in state.writes)))
+
+
+def _list_acls_of_emptied_container(own: Change, since: list[Change], row: Row) -> list[object]:
+    """Return the ACLs of the container that the row has emptied, if `own` has deleted a client's empty parent in its place."""
+    path, earlier = own.write.path, since[: since.index(own)]
+    writes = [change for change in earlier if change.sets(path, "acl")][-2:]
+    if own.write.op is not Op.DELETE or len(writes) < 2 or writes[0].write.op is not Op.DELETE_CONTAINER or _is_work(writes[1]):
+        return []
+    has_emptied = any(c in row.changes and is_in_subtree(c.write.path, path) for c in earlier[: earlier.index(writes[0])])
+    return [_read(writes[0].found, "acl")] if has_emptied else []
 
 
 def _is_other_work(change: Change, path: str, own: list[Change]) -> bool:
