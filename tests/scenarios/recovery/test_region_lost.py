@@ -88,7 +88,7 @@ def test_a_rehearsal_the_real_day_and_the_move_back(region: laptop.StackRegion) 
         told = type_three_commands(region, "rehearsals-and-moves.md", "rehearse", lambda: new.scale(1))
         new_id = read_cluster_record(new)["cluster_id"]
         assert "--clients-stay-here" not in told and marked() == [new_id] and name_leads_to(old)
-        (printed,) = re.findall("`(.*?)`", new.living[0].said("halted: "))
+        (printed,) = re.findall("`(zkboot .*?)`", new.living[0].said("halted: "))
         assert printed == f"zkboot restore --from {IN_VAULT} --of {old_id}"
         asked = type_at_terminal(f"{printed} --replace-live --cluster zk --region {VAULT_REGION}", "rehearsal\nno\n", code=2)
         assert "What is this restore for?" in asked and "This is a rehearsal" in asked and "--confirm zk --rehearsal" in asked
