@@ -77,9 +77,9 @@ def test_a_znode_that_comes_and_goes_keeps_every_rule(seed: int) -> None:
     assert not outcome.violation, "\n".join(outcome.story)
 
 
-@pytest.mark.parametrize("seed", (343, 642))
+@pytest.mark.parametrize("seed", (343, 497, 642))
 def test_a_row_whose_path_or_parent_is_new_keeps_every_rule(seed: int) -> None:
-    """A client has replaced a parent above the row's path (343), or the row has created its path (642)."""
+    """A client has replaced a parent above the row's path (343), or the row has created a deleted parent (497) or its path."""
     outcome = play(draw_plot(seed))
     assert not outcome.violation, "\n".join(outcome.story)
 

@@ -139,8 +139,8 @@ def _is_other_work(change: Change, path: str, own: list[Change]) -> bool:
 def _find_deleted_branch(own: Change, since: list[Change], row: Row, tree: Tree) -> str:
     """Return a parent that another client has deleted after this change of the row; "" if there is none.
 
-    The parent must still be missing, or a client must have put a znode with its own data in that place. An empty parent that a
-    restore has filled is the former znode.
+    The parent must be missing without the row, or a client must have put a znode with its own data in that place. An empty parent
+    that a restore has filled is the former znode.
     """
     path, later = own.write.path, since[since.index(own) :]
     for parent in sorted({write.path for _, write in later if write.path != path and is_in_subtree(path, write.path)}):
@@ -151,9 +151,18 @@ def _find_deleted_branch(own: Change, since: list[Change], row: Row, tree: Tree)
             continue
         has_own_data = any(write.data for _, write in by_others[1:] if write.op is not Op.SET_ACL)
         is_filled = any(is_restore(c.state) and c.write.data and c.found and not c.found.data for c in writes[start:])
-        if parent not in tree or (tree[parent].data and has_own_data and not is_filled and writes[start + 1] in by_others):
+        if _is_missing_without_row(parent, later[later.index(writes[start]) + 1 :], row, tree):
+            return parent
+        if tree[parent].data and has_own_data and not is_filled and writes[start + 1] in by_others:
             return parent
     return ""
+
+
+def _is_missing_without_row(parent: str, since_deletion: list[Change], row: Row, tree: Tree) -> bool:
+    """Whether only the row has written the znodes that exist in this branch."""
+    rows_paths = {change.write.path for change in since_deletion if change in row.changes}
+    rows_paths -= {change.write.path for change in since_deletion if change not in row.changes}
+    return all(path in rows_paths for path in tree if is_in_subtree(path, parent))
 
 
 def list_paths_below_replaced_parents(row: Row, end: State) -> set[str]:
