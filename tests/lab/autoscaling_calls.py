@@ -169,9 +169,15 @@ def calls_for_failed_hosts(controller: AutoScaling) -> list[tuple[Any, str, Any]
         failed = {"Status": "impaired", "Details": [{"Name": "reachability", "Status": "failed"}]}
         return failed if controller.is_impaired(instance) else passed_status(instance)
 
-    passed_status = vars(Instance)["system_status"].fget
+    def checked(response: Any) -> ActionResult:
+        if len(response._get_param("InstanceIds", [])) > 100:  # "DescribeInstanceStatus" in EC2's API reference
+            raise EC2ClientError("InvalidParameterValue", "At most 100 instance IDs can be specified.")
+        return describe_status(response)
+
+    passed_status, describe_status = vars(Instance)["system_status"].fget, EC2Response.describe_instance_status
     return [
         (Instance, "system_status", property(system_status)),
+        (EC2Response, "describe_instance_status", checked),
         (EC2Response, "stop_instances", with_force(EC2Response.stop_instances)),
         (EC2Response, "terminate_instances", with_force(EC2Response.terminate_instances)),
         (InstanceBackend, "stop_instances", stopped),

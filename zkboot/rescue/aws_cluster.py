@@ -17,10 +17,11 @@ from zkboot.remote.cluster_facts import gather_cluster_facts
 from zkboot.rescue.facts import REPLACEMENT_PROCESSES, Ec2Host, RescueFacts
 from zkboot.rescue.steps import Consent, Operation, Step
 from zkboot.restore.node_backups import find_newest_restorable
-from zkboot.settings.keys import Settings
+from zkboot.settings.keys import Aws, Settings
 from zkboot.world import World
 
 PAUSE_SECONDS = 7200.0
+MAX_IDS_PER_STATUS_CALL = 100  # a limit of DescribeInstanceStatus
 
 
 class AwsCluster:
@@ -47,26 +48,11 @@ class AwsCluster:
             problem = "has no record" if cluster.desired else "is scaled to zero"
             raise ZkbootError(f"cluster {cluster.cluster} {problem}, so it cannot be rescued", "see `zkboot status`")
         described = [member.id for member in cluster.members if member.state != "unknown"]
-        facts = RescueFacts(cluster, cluster.record, self._group, self._describe_hosts(described) if described else {})
+        facts = RescueFacts(cluster, cluster.record, self._group, describe_hosts(self._settings.aws, described))
         if self._recover is None or facts.quorum_serves:
             return facts
         bucket = backup_locations.open_cluster_buckets(self._settings).primary
         return replace(facts, backup=find_newest_restorable(bucket, facts.record.cluster_id))
-
-    def _describe_hosts(self, instance_ids: list[str]) -> dict[str, Ec2Host]:
-        checks = self._call("ec2:DescribeInstanceStatus", InstanceIds=instance_ids)["InstanceStatuses"]
-        impaired = {
-            check["InstanceId"]
-            for check in checks
-            if any(check.get(kind, {}).get("Status") == "impaired" for kind in ("SystemStatus", "InstanceStatus"))
-        }
-        return {
-            host["InstanceId"]: Ec2Host(
-                host["InstanceId"] in impaired, host.get("InstanceLifecycle") == "spot", host["LaunchTime"].timestamp()
-            )
-            for reservation in self._call("ec2:DescribeInstances", InstanceIds=instance_ids)["Reservations"]
-            for host in reservation["Instances"]
-        }
 
     def take_step(self, step: Step, consent: Consent) -> None:
         instance_ids = list(step.instances)
@@ -110,3 +96,24 @@ class AwsCluster:
         subject = ", ".join(parameters.get("InstanceIds", ())) or parameters.get("InstanceId", self._group)
         with translate_aws_errors(action, subject):
             return getattr(get_shared_clients(self._settings.aws).get_client(service), xform_name(operation))(**parameters)
+
+
+def describe_hosts(aws: Aws, instance_ids: list[str]) -> dict[str, Ec2Host]:
+    """Return what EC2 says about these instances. Raises UnknownFact."""
+    ec2 = get_shared_clients(aws).get_client("ec2")
+    hosts = {}
+    for start in range(0, len(instance_ids), MAX_IDS_PER_STATUS_CALL):
+        batch = instance_ids[start : start + MAX_IDS_PER_STATUS_CALL]
+        with translate_aws_errors("ec2:DescribeInstanceStatus", ", ".join(batch)):
+            checks = ec2.describe_instance_status(InstanceIds=batch)["InstanceStatuses"]
+        with translate_aws_errors("ec2:DescribeInstances", ", ".join(batch)):
+            reservations = ec2.describe_instances(InstanceIds=batch)["Reservations"]
+        impaired = {
+            check["InstanceId"]
+            for check in checks
+            if any(check.get(kind, {}).get("Status") == "impaired" for kind in ("SystemStatus", "InstanceStatus"))
+        }
+        for host in (host for reservation in reservations for host in reservation["Instances"]):
+            is_spot = host.get("InstanceLifecycle") == "spot"
+            hosts[host["InstanceId"]] = Ec2Host(host["InstanceId"] in impaired, is_spot, host["LaunchTime"].timestamp())
+    return hosts
