@@ -15,7 +15,7 @@ from tests.terraform.account import Account, Edit, open_account
 
 PAGE = (CHECKOUT / "docs/lost-terraform-state.md").read_text()
 SCRIPT = MODULE_DIR / "recover_state.py"
-FORMER_RELEASE = "7795035f"  # 0.20.0
+FORMER_RELEASE = "12efa659"  # 0.21.0
 APPLY = ("apply", "-auto-approve")
 MODULE = "# more of the module"
 # The provider waits a long time for these resources.

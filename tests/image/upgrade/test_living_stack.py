@@ -45,6 +45,7 @@ RELEASES = {
     "0.19.0": "65b80c64",
     "0.19.1": "7bee9b46",
     "0.20.0": "7795035f",
+    "0.21.0": "12efa659",
 }
 CLUSTER, NAME, ZONE = "upgraded", "zk.upgraded.internal", "Z0123456789ABCDEFGHIJ"
 WAIT = ("status", "--wait", "--timeout", "20m")

@@ -15,7 +15,7 @@ from tests.lab.programs import run_program
 from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, assert_generation_created, assert_no_write_lost, replace_all_machines
 from tests.lab.settings import LONG_TIMEOUTS, deep_merge
 
-FORMER_RELEASE = "7795035f"  # 0.20.0
+FORMER_RELEASE = "12efa659"  # 0.21.0
 STEPS = read_section(CHECKOUT / "docs/operations.md", "go-back-to-the-former-release")
 SETTINGS = deep_merge(LONG_TIMEOUTS, {"aws": {"log_group": laptop.LOG_GROUP}})
 

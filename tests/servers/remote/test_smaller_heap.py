@@ -20,7 +20,7 @@ from tests.lab.scenario_helpers import LONG_TIMEOUT_SECONDS, assert_no_write_los
 from tests.lab.settings import LONG_TIMEOUTS, deep_merge
 
 WITHOUT_HEAP_FIELD = "093a4556"  # 0.17.0, whose metrics lack the size of the heap
-FORMER_RELEASE = "7795035f"  # 0.20.0
+FORMER_RELEASE = "12efa659"  # 0.21.0
 WATCHES = 110_000  # an estimated 31.5 MiB
 TOO_SMALL, ENOUGH, LARGE = "48m", "64m", "128m"
 pytestmark = pytest.mark.timeout(900)
