@@ -43,7 +43,7 @@ if TYPE_CHECKING:
 def rescue(options: Namespace) -> int:
     """Bring dead hosts back, after they have cost the quorum.
 
-    The command shows the hosts, and asks once. It pauses the cluster, suspends Auto Scaling's replacement, and stops and starts
+    The command shows the hosts, and asks once. It suspends Auto Scaling's replacement, pauses the cluster, and stops and starts
     the silent voters that EC2 calls impaired. That moves them to other hardware, with their disks. When a quorum serves, the
     pause and the suspension have ended. No write is lost.
 

@@ -99,16 +99,19 @@ def why_not_stopped(host: Host, named: Container[str]) -> str:
 
 
 def _protect_hosts(facts: RescueFacts, is_rescuing: bool) -> Iterator[Step]:
-    """Yield the suspension and the pause if they are needed, also after an apply or another operator has ended them."""
+    """Yield the suspension and the pause if they are needed, also after an apply or another operator has ended them.
+
+    The policy `operator` allows only the pause. It comes second, so that a refused rescue leaves no pause behind.
+    """
     if facts.quorum_serves:
         return
     lacks_hosts = is_rescuing and not facts.enough_voters_are_up and any(host.is_missing for host in facts.voters)
-    pause = facts.cluster.pause
-    if lacks_hosts and (pause is None or pause.seconds_left < PAUSE_RENEWAL_SECONDS):
-        yield Step(Operation.PAUSE)
     is_needed = lacks_hosts or (is_rescuing and steps.list_hosts_that_need_the_suspension(facts))
     if is_needed and not all(name in facts.suspended_processes for name in REPLACEMENT_PROCESSES):
         yield Step(Operation.SUSPEND)
+    pause = facts.cluster.pause
+    if lacks_hosts and (pause is None or pause.seconds_left < PAUSE_RENEWAL_SECONDS):
+        yield Step(Operation.PAUSE)
 
 
 def _end_protection(facts: RescueFacts) -> Iterator[Step]:

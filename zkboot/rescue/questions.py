@@ -47,7 +47,7 @@ def ask_to_bring_back(facts: RescueFacts, consent: Consent) -> Question:
         to_name = bring_back.list_hosts_to_name(facts, consent.named)
         details.append("these hosts are too few for a quorum" + (f": {bring_back.advise_naming(to_name)}" if to_name else ""))
     hosts_by_effect = {
-        "pauses the cluster, suspends Auto Scaling's replacement, and stops and starts": to_stop,
+        "suspends Auto Scaling's replacement, pauses the cluster, and stops and starts": to_stop,
         "starts": to_start,
     }
     effect = ", and ".join(f"{words} {list_ids(hosts)}" for words, hosts in hosts_by_effect.items() if hosts) or "stops no host"

@@ -9,12 +9,14 @@ from typing import NamedTuple
 import pytest
 
 from tests.unit.rescue.model import BUCKET_ZXID, DISK_ZXID, PROCESSES, Model, Switches
+from zkboot.aws.operator_mode import mark_as_usage_error
 from zkboot.errors import (
     EXIT_DONE,
     EXIT_FAILED,
     EXIT_HALTED,
     EXIT_USAGE,
     EXIT_WAITING,
+    AccessDenied,
     EndedBySignal,
     UnknownFact,
     UsageError,
@@ -306,6 +308,16 @@ def test_without_capacity_the_host_stays_protected_until_the_same_command_finish
     model.has_capacity, model.paused_until = True, model.now + 60
     assert type_command(model, BRING_BACK).code == EXIT_DONE and is_finished(model)
     assert [step.operation for step in model.taken].count(Operation.PAUSE) == 2, "a pause that would end soon is renewed"
+
+
+def test_a_rescue_under_the_policy_operator_leaves_no_pause_behind() -> None:
+    def deny(step: Step) -> None:
+        if step.operation not in (Operation.PAUSE, Operation.END_PAUSE):
+            raise mark_as_usage_error(AccessDenied("AccessDenied"))
+
+    model = Model(3, 2)
+    model.before_step = deny
+    assert type_command(model, BRING_BACK).code == EXIT_USAGE and model.taken == []
 
 
 def test_a_host_that_stays_dead_is_stopped_once_and_stays_protected() -> None:
