@@ -5,13 +5,14 @@ import os
 import re
 import tomllib
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import Any
 
 from zkboot.aws.auto_scaling import get_launch_template_spec
 from zkboot.aws.instance_search import CLUSTER_TAG
 from zkboot.aws.session import find_default_region, get_shared_clients, parse_response_date, translate_aws_errors
 from zkboot.aws.stack_parameter import read_stack_parameter
-from zkboot.errors import SettingsError, UsageError
+from zkboot.errors import AccessDenied, SettingsError, UnknownFact, UsageError
 from zkboot.settings import string_formats
 from zkboot.settings.keys import Aws, Settings
 from zkboot.settings.loading import load_settings
@@ -87,7 +88,13 @@ def load_cluster_settings(cluster: str, region: str | None, overrides: Mapping[s
 
 def _read_stack_settings(aws: Aws, cluster: str) -> Any:
     """Read the settings from the stack's SSM parameter, or from the user data if the stack has none. Raises ValueError."""
-    if (tables := read_stack_parameter(Settings(cluster, aws))) is not None:
+    try:
+        tables = read_stack_parameter(Settings(cluster, aws))
+    except AccessDenied:
+        with suppress(UnknownFact):  # each policy covers one cluster, so AWS also refuses a mistyped name
+            find_auto_scaling_groups(aws, cluster)
+        raise
+    if tables is not None:
         return tables
     template = get_launch_template_spec(find_auto_scaling_groups(aws, cluster)[0][cluster][0])
     with translate_aws_errors("ec2:DescribeLaunchTemplateVersions", f"the launch template of {cluster}"):
