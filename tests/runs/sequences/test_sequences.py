@@ -25,6 +25,7 @@ LONG = (
     "acls all-lose-power:serving acls-change restart",
     "alone lossy copy-ahead:serving",
     "alone backups-deleted all-terminated",
+    "restore:named all-terminated",  # it may halt, but no disk is lost without its log tail
     "alone scaled-to-zero copy-refused:serving region-lost",
     "backup/AWS out/all",
     "leaving/partitioned/follower",

@@ -118,7 +118,8 @@ def of_marks(scene: Scene) -> Iterator[str]:
 def may_halt(scene: Scene, advice: Advice) -> bool:
     """Whether the manual allows this halt. After an interruption of both streams, the one to the copy may have resumed first."""
     copy_may_have_more = scene.copy_is_ahead or any(excuse.seconds == math.inf for excuse in scene.excuses)
-    allowed = {ONLY_VOTER_IS_STUCK: True, COPY_HAS_MORE: copy_may_have_more, PROOF_IS_MISSING: bool(scene.excuses)}
+    may_lack_proof = bool(scene.excuses) or (scene.majority_has_gone and scene.has_command_lost_its_seed)
+    allowed = {ONLY_VOTER_IS_STUCK: True, COPY_HAS_MORE: copy_may_have_more, PROOF_IS_MISSING: may_lack_proof}
     return (
         scene.bucket_was_deleted or "--abort" in advice.words or any(allowed[halt] for halt in allowed if halt in advice.message)
     )

@@ -10,6 +10,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
+from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
@@ -187,6 +188,13 @@ class Scene:
                 number += 1
                 yield Generation(number, record["zk_epoch"], origin.get("whole", False), int(origin["zxid"], 16), order)
             former = record
+
+    @property
+    def has_command_lost_its_seed(self) -> bool:
+        """Whether an operator's command has named a generation whose server has never started."""
+        changes = pairwise(self.record and self._records)
+        named = {new["generation"] for old, new in changes if old.get("intent") and new["generation"] > old["generation"]}
+        return bool(named - {one["generation"] for one in self._records if one.get("started") or one["state"] == "created"})
 
     def _order(self, record: dict[str, Any], last: int) -> Order | None:
         """Return what the command in this record has asked for. It has restored up to the transaction `last`."""
