@@ -12,9 +12,9 @@ import uuid
 from contextlib import suppress
 
 from zkboot import __version__
+from zkboot.backup.log_messages import LogCallback
 from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import IMPORT_MODE, BackupRepository
-from zkboot.backup.verify import LogCallback
 from zkboot.errors import UnknownFact
 from zkboot.migrate import snapshot_conversion
 from zkboot.migrate.snapshot_conversion import ImportRequest

@@ -12,9 +12,9 @@ from typing import NamedTuple
 from zkboot import files
 from zkboot.backup import progress
 from zkboot.backup.file_selection import BackupFileSet, DataFolders, open_consistent_files
+from zkboot.backup.log_messages import LogCallback
 from zkboot.backup.manifest import PIECE_BYTES
 from zkboot.backup.sequence_verifier import max_loadable_record_bytes
-from zkboot.backup.verify import LogCallback
 from zkboot.errors import DamagedData, NotEnoughDiskSpace, UnknownFact, ZkbootError
 from zkboot.migrate import file_extraction, gap_detection, import_files, required_settings, s3_source
 from zkboot.migrate.import_files import ImportFolders

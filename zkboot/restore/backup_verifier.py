@@ -5,9 +5,9 @@ import zlib
 
 from zkboot.backup import progress, tarball
 from zkboot.backup.gzip_stream import FAST_ZLIB
+from zkboot.backup.log_messages import LogCallback, format_size_and_rate
 from zkboot.backup.manifest import VERIFIED_SUFFIX, Manifest
 from zkboot.backup.repository import BackupRepository
-from zkboot.backup.verify import LogCallback, format_size_and_rate
 from zkboot.errors import DamagedData
 from zkboot.steps import step
 from zkboot.stream import epoch_links

@@ -9,8 +9,8 @@ import shutil
 from collections.abc import Iterable, Iterator
 
 from zkboot import files
+from zkboot.backup.log_messages import LogCallback
 from zkboot.backup.repository import BackupRepository
-from zkboot.backup.verify import LogCallback
 from zkboot.errors import UsageError, ZkbootError
 from zkboot.restore.file_writer import DataFileWriter, TargetFolders
 from zkboot.settings.sizing import MIB

@@ -14,10 +14,10 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from zkboot import files
+from zkboot.backup.log_messages import LogCallback, format_size_and_rate
 from zkboot.backup.manifest import DIFFERS_SUFFIX, DRILLED_SUFFIX, VERIFIED_SUFFIX, Manifest
 from zkboot.backup.repository import IMPORT_MODE, BackupRepository
 from zkboot.backup.sequence_verifier import require_compatible_settings
-from zkboot.backup.verify import LogCallback, format_size_and_rate
 from zkboot.errors import DamagedData, UnknownFact, ZkbootError
 from zkboot.restore.file_writer import DataFileWriter, TargetFolders
 from zkboot.restore.scratch_server import InsufficientResources, ScratchServer, provision_scratch_server

@@ -9,9 +9,9 @@ from zkboot import files
 from zkboot.actions.seeding import MAX_UNSEEN_GENERATIONS
 from zkboot.aws import backup_locations
 from zkboot.backup import catalogue, moved_marker, progress
+from zkboot.backup.log_messages import LogCallback
 from zkboot.backup.repository import BackupRepository
 from zkboot.backup.restore_source import RestoreSource, parse_restore_source
-from zkboot.backup.verify import LogCallback
 from zkboot.errors import AccessDenied, DamagedData, UnknownFact, UnreadableObject, ZkbootError
 from zkboot.model import BackupSummary, ClusterIdentity, GenerationOrigin, KeptTransaction, Report, StreamEnds
 from zkboot.restore import active_cluster, leftover_backups, seed_files

@@ -10,10 +10,10 @@ from functools import partial
 
 from zkboot.backup import catalogue
 from zkboot.backup.catalogue import BackupEntry, Catalogue
+from zkboot.backup.log_messages import LogCallback
 from zkboot.backup.repository import BackupRepository
 from zkboot.backup.restore_source import RestoreSource, parse_restore_source
 from zkboot.backup.sequence_verifier import require_compatible_settings
-from zkboot.backup.verify import LogCallback
 from zkboot.errors import UnknownFact
 from zkboot.loop.cycle import plan_cycle
 from zkboot.model import BackupSummary, ClusterIdentity, ClusterRecord, GenerationState

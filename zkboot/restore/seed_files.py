@@ -9,11 +9,11 @@ import time
 from typing import NamedTuple
 
 from zkboot import files
+from zkboot.backup.log_messages import LogCallback, format_size_and_rate
 from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import BackupRepository
 from zkboot.backup.restore_source import RestoreSource
 from zkboot.backup.sequence_verifier import require_compatible_settings
-from zkboot.backup.verify import LogCallback, format_size_and_rate
 from zkboot.errors import EXIT_HALTED, Halted, NotEnoughDiskSpace
 from zkboot.model import BackupSummary, ClusterIdentity, QuarantineEntry
 from zkboot.restore.file_writer import DataFileWriter, TargetFolders

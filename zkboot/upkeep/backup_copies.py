@@ -13,9 +13,9 @@ from zkboot.backup import progress, tarball
 from zkboot.backup.backup_location import advise_on_refused_copy
 from zkboot.backup.catalogue import BackupEntry, Catalogue
 from zkboot.backup.gzip_stream import FAST_ZLIB
+from zkboot.backup.log_messages import LogCallback, format_size_and_rate
 from zkboot.backup.manifest import DIFFERS_SUFFIX, DRILLED_SUFFIX, MANIFEST_SUFFIX, TARBALL_SUFFIX, Manifest
 from zkboot.backup.repository import BackupRepository
-from zkboot.backup.verify import LogCallback, format_size_and_rate
 from zkboot.errors import DamagedData, UnknownFact, ZkbootError
 from zkboot.restore.backup_verifier import verify_and_mark_backup
 from zkboot.settings.loading import Settings

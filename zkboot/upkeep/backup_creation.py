@@ -15,10 +15,10 @@ from zkboot.backup import manifest as manifests
 from zkboot.backup import progress, tarball
 from zkboot.backup.catalogue import BackupEntry, Catalogue
 from zkboot.backup.file_selection import BackupFileSet, DataFolders, open_consistent_files
+from zkboot.backup.log_messages import LogCallback, format_size_and_rate
 from zkboot.backup.manifest import CURRENT_SUFFIX, MANIFEST_SUFFIX, TARBALL_SUFFIX, Manifest
 from zkboot.backup.repository import BackupRepository
 from zkboot.backup.sequence_verifier import max_loadable_record_bytes, require_nothing_skipped
-from zkboot.backup.verify import LogCallback, format_size_and_rate
 from zkboot.errors import DamagedData, StaleState, UnknownFact
 from zkboot.restore import stream_continuity
 from zkboot.restore.backup_verifier import verify_and_mark_backup

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 from zkboot import files
-from zkboot.backup.verify import LogCallback
+from zkboot.backup.log_messages import LogCallback
 from zkboot.errors import UnknownFact
 from zkboot.loop.lock import hold_node_lock
 from zkboot.model import Quorum, Role, majority_of

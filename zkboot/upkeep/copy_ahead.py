@@ -1,8 +1,8 @@
 """Finds writes that a recovery has left behind in the copy bucket, for example because that bucket could not be read then."""
 
 from zkboot import files
+from zkboot.backup.log_messages import LogCallback
 from zkboot.backup.repository import BackupRepository
-from zkboot.backup.verify import LogCallback
 from zkboot.errors import UnknownFact
 from zkboot.model import ClusterRecord, DataLoss
 from zkboot.monitoring.notices import Notice, save_notice

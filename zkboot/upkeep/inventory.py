@@ -9,9 +9,9 @@ from collections.abc import Callable
 from zkboot import files
 from zkboot.backup import age_file, catalogue
 from zkboot.backup.catalogue import BackupEntry, Catalogue
+from zkboot.backup.log_messages import LogCallback
 from zkboot.backup.manifest import Manifest
 from zkboot.backup.repository import BackupRepository
-from zkboot.backup.verify import LogCallback
 from zkboot.errors import DamagedData, UnreadableObject
 from zkboot.restore import drill, stream_continuity
 from zkboot.settings.loading import Settings

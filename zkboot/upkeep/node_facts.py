@@ -3,7 +3,7 @@
 from typing import NamedTuple
 
 from zkboot import files
-from zkboot.backup.verify import LogCallback
+from zkboot.backup.log_messages import LogCallback
 from zkboot.errors import UnknownFact
 from zkboot.loop import quorum_discovery
 from zkboot.loop.lost_acls import read_lost_acls

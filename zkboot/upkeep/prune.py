@@ -7,6 +7,7 @@ bucket's own lifecycle rules do.
 from collections.abc import Callable
 
 from zkboot.backup import catalogue
+from zkboot.backup.log_messages import LogCallback
 from zkboot.backup.manifest import (
     MANIFEST_SUFFIX,
 )
@@ -14,7 +15,6 @@ from zkboot.backup.repository import BackupRepository, BackupWithManifest
 from zkboot.backup.restore_source import parse_restore_source
 from zkboot.backup.retention import PrunePlan
 from zkboot.backup.store import ObjectListing
-from zkboot.backup.verify import LogCallback
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.model import ClusterRecord, GenerationState
 from zkboot.record import store as records

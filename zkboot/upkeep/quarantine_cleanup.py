@@ -9,8 +9,8 @@ import os
 
 from zkboot import files
 from zkboot.backup.catalogue import Catalogue
+from zkboot.backup.log_messages import LogCallback
 from zkboot.backup.repository import BackupRepository
-from zkboot.backup.verify import LogCallback
 from zkboot.errors import UnknownFact
 from zkboot.loop.lock import hold_node_lock
 from zkboot.model import BackupSummary, QuarantineEntry

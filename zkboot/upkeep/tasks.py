@@ -8,8 +8,8 @@ from typing import NamedTuple
 from zkboot import files, parallel
 from zkboot.backup import age_file
 from zkboot.backup.catalogue import Catalogue
+from zkboot.backup.log_messages import LogCallback
 from zkboot.backup.repository import BackupRepository
-from zkboot.backup.verify import LogCallback
 from zkboot.errors import UnknownFact, ZkbootError
 from zkboot.restore import drill, scratch_server
 from zkboot.restore.backup_verifier import verify_and_mark_backup
