@@ -262,7 +262,7 @@ def import_(scene: Scene, struck: Struck) -> End:
     if printed := re.search(r"zkboot (restore \w+ --adopt-cluster-id)", typed.output or ""):
         scene.writer.expected.remember_stats(old.tree)
         replace(scene, machine, printed[1].split(), frozenset(old.tree))
-    elif scene.was_whole:
+    elif scene.was_whole and machine not in scene.without_aws:
         raise Wrong(f"the import of whole data fails: {typed.output}")
     return None
 
