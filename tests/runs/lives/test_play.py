@@ -84,6 +84,11 @@ def test_a_row_whose_path_or_parent_is_new_keeps_every_rule(seed: int) -> None:
     assert not outcome.violation, "\n".join(outcome.story)
 
 
+def test_a_clients_empty_znode_comes_back_where_the_rows_own_has_come_and_gone() -> None:
+    outcome = play(draw_plot(8455))
+    assert not outcome.violation, "\n".join(outcome.story)
+
+
 def test_a_mistake_that_is_followed_by_an_expired_queue_repeats_no_number() -> None:
     outcome = play(draw_plot(510))
     assert not outcome.violation, "\n".join(outcome.story)

@@ -214,7 +214,9 @@ def _split_writes(writes: list[Change], row: Row) -> tuple[list[Change], list[Ch
     for change in writes:
         if change in row.changes:
             has_expired = own and own[-1].write.op is not Op.DELETE and change.write.op in CREATES
-            own = [change] if has_expired or any(map(_is_work, later)) else [*own, change]
+            # The row's own znode has come and gone, so even an empty znode in its place is another client's.
+            finds_new_znode = own and not own[0].found and own[-1].write.op is Op.DELETE and later and change.found
+            own = [change] if has_expired or finds_new_znode or any(map(_is_work, later)) else [*own, change]
             later = []
         else:
             later.append(change)
