@@ -22,3 +22,10 @@ def test_the_ledger_notices_a_false_proof(directed: Director, monkeypatch: pytes
     directed.terminate(*others)
     assert directed.sim.run(120, lambda: any("says that nothing was lost" in text for text in directed.sim.ledger.found))
     directed.sim.ledger.found.clear()
+
+
+def test_it_waits_for_the_end_of_instances_that_are_terminated_already() -> None:
+    """In this schedule, two members serve again while EC2 terminates them. They lose their power without a last report."""
+    outcome = schedule.run(6954)
+    assert not outcome.found
+    assert any("all members are terminated in order" in line for line in outcome.story)

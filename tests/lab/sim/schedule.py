@@ -231,9 +231,14 @@ class Schedule:
         sim = self.sim
         if sim.settings.backup.stream == "off" or last_termination.LAST_TERMINATION in self.left_out:
             return
-        sim.run(RECOVERY_TIMEOUT_SECONDS, lambda: not self.faults.swapped_volumes and sim.settled())
+
+        def is_group_whole() -> bool:
+            """A member may still serve, and count as healthy, while EC2 stops or terminates its instance."""
+            return sim.settled() and all(node.machine.state == "running" for node in sim.living())
+
+        sim.run(RECOVERY_TIMEOUT_SECONDS, lambda: not self.faults.swapped_volumes and is_group_whole())
         last_termination.make_due_backup(sim)
-        if sim.settled() and not any(node.files.damaged for node in sim.living()):
+        if is_group_whole() and not any(node.files.damaged for node in sim.living()):
             self._is_operator_there = False
             last_termination.terminate_all_and_judge(sim, self.seed)
 
