@@ -6,4 +6,4 @@ This package is no library. Its interface is the command line, its JSON, the set
 (docs/compatibility.md).
 """
 
-__version__ = "0.21.0"
+__version__ = "0.22.0"
