@@ -13,7 +13,7 @@ from zkboot.errors import StaleState, UnknownFact, ZkbootError
 from zkboot.loop import pause
 from zkboot.remote import discovery, recovery_facts
 from zkboot.remote.cluster_facts import gather_cluster_facts
-from zkboot.rescue.facts import REPLACEMENT_PROCESSES, Ec2Host, RescueFacts
+from zkboot.rescue.facts import HEALTH_PROCESSES, Ec2Host, RescueFacts
 from zkboot.rescue.steps import Consent, Operation, Step
 from zkboot.settings.keys import Aws, Settings
 from zkboot.text import escape_unprintable
@@ -59,7 +59,7 @@ class AwsCluster:
             case Operation.PAUSE | Operation.END_PAUSE:
                 self._write_pause(step.operation)
             case Operation.SUSPEND:
-                self._call("autoscaling:SuspendProcesses", **group, ScalingProcesses=REPLACEMENT_PROCESSES)
+                self._call("autoscaling:SuspendProcesses", **group, ScalingProcesses=HEALTH_PROCESSES)
             case Operation.STOP | Operation.FORCE_STOP:
                 self._call("ec2:StopInstances", InstanceIds=instance_ids, Force=True)
             case Operation.STOP_IN_HOOK:
@@ -73,7 +73,7 @@ class AwsCluster:
             case Operation.SET_HEALTHY:
                 self._call("autoscaling:SetInstanceHealth", InstanceId=instance_ids[0], HealthStatus="Healthy")
             case Operation.RESUME:
-                self._call("autoscaling:ResumeProcesses", **group, ScalingProcesses=REPLACEMENT_PROCESSES)
+                self._call("autoscaling:ResumeProcesses", **group, ScalingProcesses=HEALTH_PROCESSES)
             case Operation.RESEED | Operation.RESTORE:
                 assert self._recover is not None
                 self._recover(step, consent)

@@ -13,7 +13,7 @@ from collections.abc import Container, Iterable, Iterator
 from zkboot.errors import Halted, UnknownFact, ZkbootError
 from zkboot.remote.fact_types import Condition
 from zkboot.rescue import steps
-from zkboot.rescue.facts import IN_TERMINATION_HOOK, REPLACEMENT_PROCESSES, Host, RescueFacts
+from zkboot.rescue.facts import HEALTH_PROCESSES, IN_TERMINATION_HOOK, Host, RescueFacts
 from zkboot.rescue.steps import PAGE, Consent, Operation, Plan, Step, describe_conditions, list_ids
 
 PAUSE_RENEWAL_SECONDS = 1800.0  # a pause with less time left is renewed
@@ -22,7 +22,7 @@ HOOK_RISK = "AWS does not promise that an instance in Terminating:Wait outlives 
 
 def propose(facts: RescueFacts, named: frozenset[str]) -> Consent:
     """Return what the operator is asked to confirm. Raises UnknownFact if an outage has no sign of dead hosts or of a rescue."""
-    has_begun = facts.cluster.pause or steps.is_replacement_suspended(facts) or _list_booting_voters(facts)
+    has_begun = facts.cluster.pause or steps.is_suspension_in_force(facts) or _list_booting_voters(facts)
     if facts.enough_voters_are_up and not (facts.quorum_serves or has_begun or list_hosts_to_start(facts)):
         raise UnknownFact(
             "no quorum is known to serve, but enough voters have lately given a sign of life",
@@ -64,7 +64,7 @@ def _is_stop_unforced(facts: RescueFacts, host: Host) -> bool:
 def list_hosts_to_start(facts: RescueFacts) -> list[Host]:
     """Return the hosts that are off, and that the quorum needs or that the end of the suspension would terminate."""
     needed = [] if facts.quorum_serves else facts.voters
-    at_risk = steps.list_hosts_that_need_the_suspension(facts) if steps.is_replacement_suspended(facts) else []
+    at_risk = steps.list_hosts_that_need_the_suspension(facts) if steps.is_suspension_in_force(facts) else []
     return [host for host in facts.hosts if host.is_off and (host in needed or host in at_risk)]
 
 
@@ -117,7 +117,7 @@ def _protect_hosts(facts: RescueFacts, is_rescuing: bool) -> Iterator[Step]:
         return
     lacks_hosts = is_rescuing and not facts.enough_voters_are_up and any(host.is_missing for host in facts.voters)
     is_needed = lacks_hosts or (is_rescuing and steps.list_hosts_that_need_the_suspension(facts))
-    if is_needed and not all(name in facts.suspended_processes for name in REPLACEMENT_PROCESSES):
+    if is_needed and not all(name in facts.suspended_processes for name in HEALTH_PROCESSES):
         yield Step(Operation.SUSPEND)
     pause = facts.cluster.pause
     if lacks_hosts and (pause is None or pause.seconds_left < PAUSE_RENEWAL_SECONDS):
@@ -142,7 +142,7 @@ def _end_protection(facts: RescueFacts) -> Iterator[Step]:
 
 def _describe_wait(facts: RescueFacts, returning: list[Host]) -> str:
     if facts.quorum_serves:
-        awaited = steps.list_hosts_that_need_the_suspension(facts) if steps.is_replacement_suspended(facts) else []
+        awaited = steps.list_hosts_that_need_the_suspension(facts) if steps.is_suspension_in_force(facts) else []
         doubt = steps.why_quorum_may_lack_writes(facts)
         if doubt and any(host.is_missing or host.id in facts.run.start_failures for host in awaited):
             return f"{describe_conditions(awaited)}, whose data may be needed, because {doubt}"

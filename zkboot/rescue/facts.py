@@ -11,7 +11,7 @@ from zkboot.policy.ranking import DataCopy
 from zkboot.remote import ensemble_facts, outage
 from zkboot.remote.fact_types import ACTIVE_REFRESH_STATUSES, ClusterFacts, Condition, GroupInstance
 
-REPLACEMENT_PROCESSES = ("HealthCheck", "ReplaceUnhealthy")
+HEALTH_PROCESSES = ("HealthCheck", "ReplaceUnhealthy")
 IN_SERVICE = "InService"
 IN_TERMINATION_HOOK = "Terminating:Wait"
 

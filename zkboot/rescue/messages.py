@@ -23,7 +23,7 @@ def advise_repeating(facts: RescueFacts, step: Step | None) -> str:
         effects.append(f"no server starts (paused until {format_time(pause.until)})")
     elif operation is Operation.PAUSE:
         effects.append("no server starts (paused)")
-    if steps.is_replacement_suspended(facts) or operation is Operation.SUSPEND:
+    if steps.is_suspension_in_force(facts) or operation is Operation.SUSPEND:
         effects.append("no dead member is replaced")
     return f"{REPEAT_ADVICE}. Until then {', and '.join(effects)}" if effects else REPEAT_ADVICE
 

@@ -8,7 +8,7 @@ from zkboot.remote.ensemble_facts import find_surviving_data
 from zkboot.remote.fact_types import Condition
 from zkboot.rescue import bring_back
 from zkboot.rescue.facts import Host, RescueFacts
-from zkboot.rescue.steps import Consent, is_replacement_suspended, list_hosts_at_risk, list_ids
+from zkboot.rescue.steps import Consent, is_suspension_in_force, list_hosts_at_risk, list_ids
 from zkboot.text import escape_unprintable, format_table
 
 
@@ -42,7 +42,7 @@ def _describe_state(host: Host) -> str:
 def ask_to_bring_back(facts: RescueFacts, consent: Consent) -> Question:
     to_stop = [host for host in facts.hosts if consent.covers(host)]
     to_start = bring_back.list_hosts_to_start(facts)
-    at_risk = list_hosts_at_risk(facts) if to_stop or is_replacement_suspended(facts) else []
+    at_risk = list_hosts_at_risk(facts) if to_stop or is_suspension_in_force(facts) else []
     if facts.quorum_serves and not at_risk:
         return _ask_to_end_protection(facts)
     details = []
@@ -65,7 +65,7 @@ def ask_to_bring_back(facts: RescueFacts, consent: Consent) -> Question:
 
 
 def _ask_to_end_protection(facts: RescueFacts) -> Question:
-    in_force = {"the pause": facts.cluster.pause, "the suspension": is_replacement_suspended(facts)}
+    in_force = {"the pause": facts.cluster.pause, "the suspension": is_suspension_in_force(facts)}
     ended = " and ".join(name for name, applies in in_force.items() if applies)
     return Question(["a quorum serves, so there is nothing to rescue", *_describe_what_ends(facts)], f"only ends {ended}")
 
@@ -107,5 +107,5 @@ def _describe_what_ends(facts: RescueFacts) -> Iterator[str]:
     """The command cannot tell its own pause and suspension from those of somebody who maintains the cluster."""
     if facts.cluster.pause:
         yield escape_unprintable(f"the cluster is already {facts.cluster.pause}: this command will end that pause")
-    if is_replacement_suspended(facts):
+    if is_suspension_in_force(facts):
         yield "Auto Scaling's replacement is already suspended: this command will resume HealthCheck and ReplaceUnhealthy"

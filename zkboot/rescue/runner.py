@@ -10,7 +10,7 @@ from zkboot.policy import lost_periods
 from zkboot.rescue import bring_back, give_up, messages, questions, run_history
 from zkboot.rescue.facts import RescueFacts, RunHistory
 from zkboot.rescue.questions import Question
-from zkboot.rescue.steps import PAGE, Consent, Operation, Plan, Step, is_replacement_suspended
+from zkboot.rescue.steps import PAGE, Consent, Operation, Plan, Step, is_suspension_in_force
 from zkboot.text import escape_unprintable, format_duration
 
 POLL_INTERVAL_SECONDS = 10.0
@@ -156,7 +156,7 @@ class _Run:
         if not self._facts.quorum_serves:
             self._log("the quorum is no longer known to serve")
             return
-        is_unfinished = self._facts.cluster.pause or is_replacement_suspended(self._facts)
+        is_unfinished = self._facts.cluster.pause or is_suspension_in_force(self._facts)
         self._log("a quorum serves again" + (". Let this command finish, or no dead member is replaced" if is_unfinished else ""))
         if is_unfinished:  # or else `finish` says that in a moment
             for line in messages.describe_losses(self._first_record, self._facts.record):
@@ -225,7 +225,7 @@ class _Run:
 
 def _with_context(refusal: ZkbootError, prefix: str, facts: RescueFacts) -> ZkbootError:
     """Return the refusal with what stays in force."""
-    in_force = {"the pause": facts.cluster.pause, "the suspension of Auto Scaling": is_replacement_suspended(facts)}
+    in_force = {"the pause": facts.cluster.pause, "the suspension of Auto Scaling": is_suspension_in_force(facts)}
     kept = "" if facts.is_adopting else " and ".join(name for name, applies in in_force.items() if applies)
     remark = f". Still in force: {kept}" if kept else ""
     error = ZkbootError(prefix + refusal.problem, refusal.next_step + remark)

@@ -7,7 +7,7 @@ from typing import NamedTuple
 from zkboot.errors import ZkbootError
 from zkboot.remote import ensemble_facts
 from zkboot.remote.fact_types import Condition
-from zkboot.rescue.facts import REPLACEMENT_PROCESSES, Host, RescueFacts
+from zkboot.rescue.facts import HEALTH_PROCESSES, Host, RescueFacts
 
 PAGE = "docs/dead-hosts.md"
 HANGING_STOP_SECONDS = 900.0  # on broken hardware, a forced stop can take ten minutes
@@ -80,9 +80,9 @@ def refuse_during_adoption(facts: RescueFacts) -> None:
         )
 
 
-def is_replacement_suspended(facts: RescueFacts) -> bool:
+def is_suspension_in_force(facts: RescueFacts) -> bool:
     """Whether at least one of the two processes is suspended."""
-    return any(name in facts.suspended_processes for name in REPLACEMENT_PROCESSES)
+    return any(name in facts.suspended_processes for name in HEALTH_PROCESSES)
 
 
 def list_hosts_at_risk(facts: RescueFacts) -> list[Host]:
@@ -129,7 +129,7 @@ def why_host_cannot_return(facts: RescueFacts, host: Host) -> str:
 
 def end_suspension(facts: RescueFacts) -> Iterator[Step]:
     """Yield the steps that give the group back to Auto Scaling. It would replace a returned host that is still marked."""
-    if not is_replacement_suspended(facts):
+    if not is_suspension_in_force(facts):
         return
     marked = [host for host in facts.hosts if host.is_in_service and host.condition is Condition.ALIVE and host.member.unhealthy]
     yield from (Step(Operation.SET_HEALTHY, (host.id,)) for host in marked)
