@@ -1,6 +1,5 @@
 """An operator's machine beside a region of the lab, and what the lab's light machines lack: the SSM agent and the log shipper."""
 
-import base64
 import io
 import json
 import socket
@@ -21,7 +20,6 @@ from tests.lab.group import Group
 from tests.lab.iam import ACCOUNT, ADMIN_KEY, ADMIN_SECRET, PARTITION
 from tests.lab.network import Network
 from tests.lab.region import BUCKET, NODE_POLICY_TEMPLATE, REGION, Region
-from tests.lab.user_data import render_user_data
 from zkboot.aws.session import get_shared_clients
 from zkboot.cli import parser
 from zkboot.monitoring.metrics_collector import SYSLOG_IDENTIFIER
@@ -45,18 +43,15 @@ def run_zkboot_cli(*argv: str, cluster: str = CLUSTER) -> CliResult:
 
 
 class StackRegion(Region):
-    """A region whose groups have the tag and the user data that the stack of 0.7.0 gives them."""
-
-    def _launch_template(self, plan: Any, role: str) -> dict[str, Any]:
-        text = render_user_data(
-            {**plan.settings, "cluster": plan.cluster, "aws": {"bucket": BUCKET, "proxy": "http://127.0.0.1:9"}}
-        )
-        return super()._launch_template(plan, role) | {"UserData": base64.b64encode(text.encode()).decode()}
+    """A region whose clusters have the tag and the SSM parameter that the stack gives them."""
 
     def cluster(self, size: int, name: str = CLUSTER, **options: Any) -> Group:
         group = self.group(size, name=name, **options)
         tag = {"ResourceId": name, "ResourceType": "auto-scaling-group", "Key": "zkboot:cluster", "Value": name}
         self.client("autoscaling").create_or_update_tags(Tags=[tag | {"PropagateAtLaunch": False}])
+        stack = {section: group.plan.settings.get(section) for section in ("zookeeper", "timing", "backup")}
+        parameter = {"Name": f"/zkboot/{group.plan.cluster}/stack", "Value": json.dumps({**stack, "aws": {"bucket": BUCKET}})}
+        self.client("ssm").put_parameter(**parameter, Type="String", Overwrite=True)
         return group
 
     def _power_on(self, instance: Any, asg: Any) -> None:
@@ -65,7 +60,7 @@ class StackRegion(Region):
 
     @contextmanager
     def signed_in(self, role: str, aws_region: str = REGION, bucket: str = BUCKET) -> Iterator[None]:
-        """Use today's stack with one of its policies, instead of an administrator's rights."""
+        """Use the stack with one of its policies, instead of an administrator's rights."""
         group = self.groups.get(f"{aws_region}-{CLUSTER}")
         tls = group.plan.settings.get("zookeeper", {}).get("tls") if group else None
         stack = json.dumps({"aws": {"bucket": bucket}, "zookeeper": {"tls": tls}})

@@ -314,14 +314,6 @@ class Facts:
     def never_votes(self, server: Server) -> bool:
         return self.holder(server) in self.never_vote
 
-    @cached_property
-    def may_ignore_observers(self) -> list[Server]:
-        """The members that have not reported with a zkboot that knows the observers' group."""
-        assert self.quorum is not None
-        others = [s for s in self.quorum.configuration.servers if not self.never_votes(s) and not self.server_terminated(s)]
-        knowing = {i for i, report in self.reports.items() if report.observers}
-        return [s for s in others if self.holder(s) not in knowing]
-
     def server_terminated(self, server: Server) -> bool:
         holder = self.holder(server)
         return holder is not None and self.terminated(holder)

@@ -436,7 +436,6 @@ HAND_MADE: tuple[Mutant, ...] = (
     word("a former member that only follows the leader joins as a second new server", "instance_reports_joining", always),
     word("an instance of the observers' group may vote", "server_is_in_observer_group", lambda w, server: False),
     word("this instance does not know that it is an observer", "is_in_observer_group", nothing),
-    helper("an observer joins beside members that may ignore its group", "members_unaware_of_observer_group", lambda w: ()),
     helper("an observer that began a generation votes forever", "give_up_vote_if_observer", lambda w: None),
     word(
         "everybody in the group is registered",

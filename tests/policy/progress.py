@@ -299,8 +299,6 @@ def a_newcomer_comes_in(f: Facts, d: Decision) -> bool:
         return True
     ready = f.running and f.claim is not None and f.disk_is_ours
     join = Action.REJOIN if f.promised_later else Action.JOIN
-    if f.me in f.never_vote and f.may_ignore_observers:
-        return d.action is Action.WAIT
     if not ready:
         return d.action is join
     if f.seen.me.address not in f.quorum.synced:

@@ -409,7 +409,6 @@ def report_of(server_id: int, says: str, configuration: str) -> Report | None:
         etag="e",
         read=FOUND - 100.0 if says == "data stale" else FOUND + 50.0,
         ids=data.server_ids if holds is ReportedState.DATA else (),
-        observers=True,
     )
 
 

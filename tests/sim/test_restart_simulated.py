@@ -10,7 +10,6 @@ from zkboot.loop import pause
 from zkboot.model import Mode
 from zkboot.node_protocols import ServerStats
 from zkboot.operator import rolling_restart
-from zkboot.record import store as records
 
 STEPS = ("begin restart", "stop", "configure", "end restart")
 
@@ -107,14 +106,6 @@ def test_nobody_leaves_the_ensemble_to_a_stuck_member(directed: Director, nodes:
     server(nodes[1]).gray, running = "stuck", server(nodes[0])
     directed.run(30)
     assert running.alive and "does not serve" in nodes[0].said
-
-
-def test_a_member_of_an_older_image_is_named(directed: Director, nodes: list[Node]) -> None:
-    report = directed.report(nodes[0])
-    assert report is not None
-    records.write_report(nodes[0].world.store, "c", report._replace(desired_tls_stage=None))
-    with pytest.raises(ZkbootError, match=f"{nodes[0].id} is too old"):
-        typed(nodes[2])
 
 
 def test_one_refresh_switches_tls_and_one_switches_it_back(directed: Director, nodes: list[Node]) -> None:

@@ -111,19 +111,16 @@ def may_report_data(observation: Observation, view: ClusterView) -> bool:
 def report_membership_if_changed(world: World, settings: Settings, observation: Observation, view: ClusterView) -> None:
     """Write a report while a quorum serves, if the members, the disk's generation, the quarantine or the TLS stage have changed.
 
-    The report is also written after an upgrade: an observer waits until every member's report comes from a zkboot that knows the
-    observers' group.
-
     A node that is left without a quorum learns from the reports which servers were voters.
     """
     disk = observation.disk
     report = view.own_report
     if disk.data is None or not may_report_data(observation, view):
         return
-    current = disk.identity, disk.data.trimmed_for_report.committed, disk.archives, world.tls.current_stage(), True
+    current = disk.identity, disk.data.trimmed_for_report.committed, disk.archives, world.tls.current_stage()
     reported = None
     if report and report.data:
-        reported = report.identity, report.data.committed, report.archives, report.tls, report.observers
+        reported = report.identity, report.data.committed, report.archives, report.tls
     if reported != current or (report and report.desired_tls_stage != observation.desired_tls_stage):
         with step("report membership"):
             write_own_report(world, settings, observation, view, ReportedState.DATA)

@@ -288,7 +288,7 @@ def _merge_group_fields(ec2_instance: Instance, group_instance: Instance | None)
     )
 
 
-def get_launch_template_spec(group_or_instance: Mapping[str, Any]) -> Any:
+def _get_launch_template_spec(group_or_instance: Mapping[str, Any]) -> Any:
     """Return the launch template specification of a group or an instance, also if it is part of a mixed instances policy."""
     mixed_policy_spec = (
         group_or_instance.get("MixedInstancesPolicy", {}).get("LaunchTemplate", {}).get("LaunchTemplateSpecification", {})
@@ -302,6 +302,6 @@ def parse_suspended_processes(group: Mapping[str, Any]) -> frozenset[str]:
 
 def format_template_id_and_version(group_or_instance: Mapping[str, Any]) -> str:
     """Return `ID:VERSION` of the launch template of a group or an instance, or "" if the version is not a fixed number."""
-    template_spec = get_launch_template_spec(group_or_instance)
+    template_spec = _get_launch_template_spec(group_or_instance)
     version = str(template_spec.get("Version", ""))
     return f"{template_spec.get('LaunchTemplateId')}:{version}" if version.isdecimal() else ""

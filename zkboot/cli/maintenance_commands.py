@@ -95,7 +95,6 @@ def _send_restart(options: Namespace) -> int:
 
 def _rotate_password_and_restart(options: Namespace) -> int:
     """Write a new super password with the operator's credentials, then let a member begin the rolling restart."""
-    from zkboot.aws.s3_store import S3Store
     from zkboot.cli.restart_wait import warn_of_outage
     from zkboot.operator import rolling_restart as rolling
     from zkboot.remote import cluster_health
@@ -114,7 +113,6 @@ def _rotate_password_and_restart(options: Namespace) -> int:
         raise StaleState(
             f"nothing was done, because the cluster is not at rest ({'; '.join(pending)})", rolling.RETRY_LATER_ADVICE
         )
-    rolling.require_members_support_restart(S3Store(settings), settings.cluster, [member.id for member in facts.members])
     rolling.replace_super_password(settings)
     retry_command = f"zkboot restart --cluster {settings.cluster}"
     log(

@@ -157,7 +157,7 @@ class Report(NamedTuple):
     etag: str = ""
     modified: float = 0.0
     tls: int = 0  # the `TlsStage` of its server
-    observers: bool = False  # its zkboot knows the observers' group
+    observers: bool = False  # its zkboot knows the observers' group; an observer of 0.22.0 joins only beside such members
     is_shutdown_report: bool = (
         False  # if so, `data` is undamaged, and is all that the server has ever logged; None if it never ran
     )

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable
 
 from zkboot import versioned_json
 from zkboot.aws.s3_store import S3Store
-from zkboot.errors import StaleState, UnknownFact, ZkbootError
+from zkboot.errors import StaleState, UnknownFact
 from zkboot.loop import pause
 from zkboot.loop.fact_gathering import observe_cluster
 from zkboot.loop.node_state import NodeState
@@ -53,7 +53,6 @@ def begin_rolling_restart(world: World, settings: Settings, confirm: Callable[[s
             raise StaleState(f"nothing was done: {obstacle}", RETRY_LATER_ADVICE)
         assert view.record is not None and view.quorum is not None
         members = sorted(claim.instance_id for claim in view.living_claims.values())
-        require_members_support_restart(world.store, settings.cluster, members)
         too_few_voters = len(view.quorum.configuration.voters) < 3
         client_impact = (
             "WARNING: nobody is served while a voter restarts" if too_few_voters else describe_write_stall(peers.values())
@@ -113,17 +112,6 @@ def read_last_abort(store: StateStore, cluster: str) -> str:
 
 def _build_abort_key(cluster: str) -> str:
     return f"control/{cluster}/restart-aborted.json"
-
-
-def require_members_support_restart(store: StateStore, cluster: str, members: Iterable[str]) -> None:
-    """Raise ZkbootError if a member's zkboot is too old to take part in a rolling restart."""
-    reports = records.read_reports(store, cluster)
-    if too_old := [
-        instance_id for instance_id in members if instance_id not in reports or reports[instance_id].desired_tls_stage is None
-    ]:
-        raise ZkbootError(
-            f"nothing was done, because zkboot on {', '.join(too_old)} is too old to restart", "apply a newer image"
-        )
 
 
 def replace_super_password(settings: Settings) -> None:

@@ -1,6 +1,6 @@
 """The decisions of a node that joins a serving quorum."""
 
-from zkboot.model import Action, Decision, Disk, DiskState, Reconfiguration, Role, Server, Unknown
+from zkboot.model import Action, Decision, Disk, DiskState, Reconfiguration, Role, Unknown
 from zkboot.policy.cluster_view import ClusterView
 from zkboot.policy.pending_reconfiguration import set_aside_obsolete_proposal
 from zkboot.policy.row_helpers import (
@@ -55,10 +55,6 @@ def decide_join_step(view: ClusterView) -> Decision:
         return wait_for_adoption(view, member)
     if view.observation.terminating is True:
         return make_decision(Action.WAIT, f"waiting: {termination_reason(view)}, so it does not join")
-    older_servers = members_unaware_of_observer_group(view) if view.is_in_observer_group else ()
-    if older_servers:
-        text = f"{view.describe_servers(older_servers)} may run an older zkboot, which could make this observer a voter"
-        return make_decision(Action.WAIT, f"waiting: {text}; it joins when all members are upgraded and have reported")
     if not server_runs_as_joiner(view):
         return start_joining(view, f"joining the ensemble led by server {view.quorum.leader}")
     if not view.joiner_is_synced(view.observation.me.address):
@@ -75,22 +71,6 @@ def decide_join_step(view: ClusterView) -> Decision:
             "so that one voter becomes three",
         )
     return add_self_to_ensemble(view)
-
-
-def members_unaware_of_observer_group(view: ClusterView) -> tuple[Server, ...]:
-    """Return the members whose report does not show a zkboot that knows the observers' group.
-
-    As the leader, such a member could make this observer a voter.
-    """
-    assert view.quorum is not None
-    reports = {
-        s: view.reports.get(view.instance_id_of(s) or "")
-        for s in view.quorum.configuration.servers
-        if not view.server_is_in_observer_group(s)
-    }
-    return tuple(
-        s for s, report in reports.items() if not view.server_is_terminated(s) and (report is None or not report.observers)
-    )
 
 
 def start_joining(view: ClusterView, reason: str) -> Decision:

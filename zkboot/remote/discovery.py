@@ -1,14 +1,11 @@
 """The discovery of a cluster by its name: its Auto Scaling groups by their tag, and its settings."""
 
-import base64
 import os
 import re
-import tomllib
 from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any
 
-from zkboot.aws.auto_scaling import get_launch_template_spec
 from zkboot.aws.instance_search import CLUSTER_TAG
 from zkboot.aws.session import find_default_region, get_shared_clients, parse_response_date, translate_aws_errors
 from zkboot.aws.stack_parameter import read_stack_parameter
@@ -25,7 +22,6 @@ SETTINGS_TAKEN_FROM_STACK = (
     *(f"backup.{key}" for key in ("bucket", "prefix", "endpoint", "stream", "copy_bucket", "copy_region", "copy_endpoint")),
     *("backup.sse", "backup.kms_key", "backup.copy_kms_key"),
 )
-SETTINGS_IN_USER_DATA_PATTERN = re.compile(r"path: /etc/zkboot/zkboot\.toml\n(?: {4}.*\n)*? {4}content: (\S+)")
 
 
 def build_aws_settings(region: str | None, cluster: str | None = None) -> Aws:
@@ -87,22 +83,14 @@ def load_cluster_settings(cluster: str, region: str | None, overrides: Mapping[s
 
 
 def _read_stack_settings(aws: Aws, cluster: str) -> Any:
-    """Read the settings from the stack's SSM parameter, or from the user data if the stack has none. Raises ValueError."""
+    """Read the settings from the stack's SSM parameter. Raises ValueError."""
     try:
         tables = read_stack_parameter(Settings(cluster, aws))
     except AccessDenied:
         with suppress(UnknownFact):  # each policy covers one cluster, so AWS also refuses a mistyped name
             find_auto_scaling_groups(aws, cluster)
         raise
-    if tables is not None:
-        return tables
-    template = get_launch_template_spec(find_auto_scaling_groups(aws, cluster)[0][cluster][0])
-    with translate_aws_errors("ec2:DescribeLaunchTemplateVersions", f"the launch template of {cluster}"):
-        parameters = {"LaunchTemplateId": template["LaunchTemplateId"], "Versions": [template.get("Version", "$Default")]}
-        (version,) = (
-            get_shared_clients(aws).get_client("ec2").describe_launch_template_versions(**parameters)["LaunchTemplateVersions"]
-        )
-    match = SETTINGS_IN_USER_DATA_PATTERN.search(base64.b64decode(version["LaunchTemplateData"].get("UserData", "")).decode())
-    if match is None:
-        raise ValueError("the user data has no zkboot.toml")
-    return tomllib.loads(base64.b64decode(match[1]).decode())
+    if tables is None:
+        find_auto_scaling_groups(aws, cluster)  # a mistyped name gets its own error
+        raise ValueError(f"the SSM parameter /zkboot/{cluster}/stack is missing")
+    return tables

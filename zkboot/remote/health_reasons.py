@@ -22,7 +22,7 @@ class UnhealthyReason(NamedTuple):
 
 def parse_reason_from_metrics(metrics: Mapping[str, Any]) -> UnhealthyReason:
     text = str(metrics.get("Reason", ""))
-    code = str(metrics.get("Code") or (ReasonCode.BLOCKED if metrics.get("RecordUnknown") else ReasonCode.NONE))
+    code = str(metrics.get("Code") or ReasonCode.NONE)
     detail = str(metrics.get("Detail", ""))
     choices = metrics.get("Choices")
     choice_texts = tuple(map(str, choices)) if isinstance(choices, list) else ()  # any program on the instance can write metrics

@@ -15,7 +15,7 @@ from zkboot.backup.repository import BackupRepository, BackupWithManifest
 from zkboot.backup.restore_source import parse_restore_source
 from zkboot.backup.retention import PrunePlan
 from zkboot.backup.store import ObjectListing
-from zkboot.errors import UnknownFact, ZkbootError
+from zkboot.errors import ZkbootError
 from zkboot.model import ClusterRecord, GenerationState
 from zkboot.record import store as records
 from zkboot.settings.loading import Settings
@@ -77,7 +77,7 @@ def plan_prune(
     backups = _require_readable_manifests(repository, backup_listing.load_manifests(repository, backup_catalogue))
     record, _ = records.read_record(world.store, settings.cluster) or (None, "")
     own_cluster_id = _find_own_cluster_id(record, settings)
-    stream = _list_own_stream(repository, own_cluster_id)
+    stream = repository.store.list(f"{repository.stream_prefix}{own_cluster_id}/") if own_cluster_id else None
     facts = PruneFacts(
         location=repository.location,
         listing=listing,
@@ -132,14 +132,6 @@ def _require_readable_manifests(repository: BackupRepository, listing: BackupLis
             raise listing.refusal.with_way_around(f"until then no backup is deleted; {advice}")
         raise ZkbootError(f"no backup is deleted, because a manifest cannot be read: {'; '.join(errors.values())}", advice)
     return listing.readable_backups
-
-
-def _list_own_stream(repository: BackupRepository, own_cluster_id: str | None) -> ObjectListing | None:
-    """Return the objects of this cluster's own stream; None if they are unknown."""
-    try:
-        return repository.store.list(f"{repository.stream_prefix}{own_cluster_id}/") if own_cluster_id else None
-    except UnknownFact:  # the IAM role of an earlier version may not list the stream, but backups must still be pruned
-        return None
 
 
 def backups_needed_for_restore(record: ClusterRecord) -> tuple[str, ...]:

@@ -41,7 +41,7 @@ RELEASES = {
     "0.15.0": "72b7e543",
     "0.16.0": "b7c76d6f",
     "0.17.0": "093a4556",
-    "0.18.0": "48718eff",
+    "0.18.0": "f730f8f4",
     "0.19.0": "65b80c64",
     "0.19.1": "7bee9b46",
     "0.20.0": "7795035f",
@@ -132,7 +132,8 @@ def test_upgrade_under_writes_and_back(
 ) -> None:
     zk, region = apply_and_wait_serving(applied), applied.region
     old = region.image_of(zk.leader())
-    print(applied.zkboot(*WAIT))
+    is_oldest = request.node.callspec.params["applied"] == "0.7.0"  # it has no stack parameter, and no numbered names
+    print(applied.zkboot(*WAIT, *(("--set", f"aws.bucket={zk.plan.bucket}") if is_oldest else ())))
 
     for file in tmp_path.glob("terraform/*.tf"):
         file.unlink()
@@ -142,9 +143,8 @@ def test_upgrade_under_writes_and_back(
     for file in tmp_path.glob("terraform/examples/*/*.tf"):  # the changelog's step for an upgrade to 0.21.0
         file.write_text(file.read_text().replace("module.zookeeper.java_connect_string", "module.zookeeper.dns_connect_string"))
     applied.get_modules()
-    has_numbered_names = request.node.callspec.params["applied"] != "0.7.0"
     hosts = tmp_path / "hosts"
-    with java_clients_keep_their_sessions(zk, hosts) if has_numbered_names else nullcontext():
+    with nullcontext() if is_oldest else java_clients_keep_their_sessions(zk, hosts):
         replace_image(applied, region.register(golden))
     assert applied.plan() == {}
 
@@ -152,7 +152,7 @@ def test_upgrade_under_writes_and_back(
     stopped.shut_down()
     stopped.power_on()
     zk.wait_serving(3, FIRST_BOOT_TIMEOUT_SECONDS)
-    with java_clients_keep_their_sessions(zk, hosts) if has_numbered_names else nullcontext():
+    with nullcontext() if is_oldest else java_clients_keep_their_sessions(zk, hosts):
         replace_image(applied, old)
 
     with client(zk.leader().address) as session:

@@ -322,9 +322,9 @@ def test_old_segments_of_the_stream_are_deleted_in_batches(aws: AwsNode, monkeyp
         shelf.admin.put_object(Bucket=BUCKET, Key=key, Body=b"")
     stream = aws.fault(faults.deny, "s3:ListBucket")
     stream.only = lambda environ: "streams" in environ["QUERY_STRING"]
-    with stream:  # the role of an earlier version
+    with stream, pytest.raises(UnknownFact):  # only the stream tells which backups a restore needs
         shelf.prune()
-    assert shelf.said == [f"deleted backup {old}, which no rule keeps"]
+    assert shelf.said == []
     shelf.prune()
-    assert shelf.said[1:] == ["deleted 4 segments of the stream, older than 0 d"]
+    assert shelf.said == [f"deleted backup {old}, which no rule keeps", "deleted 4 segments of the stream, older than 0 d"]
     assert list(aws.region.objects("streams/")) == keys[4:], "what follows the newest verified backup stays"

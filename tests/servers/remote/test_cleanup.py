@@ -37,6 +37,7 @@ PARAMETERS = {NEIGHBOUR, "/zkboot/orders/cluster-id", *(f"/zkboot/orders/clients
 def account() -> Iterator[StackRegion]:
     with open_stack_region() as region:
         region.cluster(0)
+        region.client("ssm").delete_parameter(Name="/zkboot/orders/stack")  # the tests count only what zkboot has stored
         yield region
 
 

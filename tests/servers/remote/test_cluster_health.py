@@ -159,8 +159,8 @@ CASES = {
         "refuses",
     ),
     "refused, and the refresh has ended": (OLD._replace(activities=(NO_CAPACITY,)), "healthy", "1 to replace", "AWS refuses"),
-    "no S3 yet": (launching("MidLifecycleAction", 900, RecordUnknown=True), "degraded", "launching", ""),
-    "no S3": (launching("MidLifecycleAction", 600, RecordUnknown=True), "degraded", "launching", "a way to S3"),
+    "no S3 yet": (launching("MidLifecycleAction", 900, RecordUnknown=True, Code="blocked"), "degraded", "launching", ""),
+    "no S3": (launching("MidLifecycleAction", 600, RecordUnknown=True, Code="blocked"), "degraded", "launching", "a way to S3"),
     "no AWS": (
         launching("MidLifecycleAction", 0)._replace(instances_without_logs=("i-3",)),
         "degraded",

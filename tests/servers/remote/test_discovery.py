@@ -30,13 +30,15 @@ from zkboot.tls.tls_stages import TlsStage
 def region() -> Iterator[StackRegion]:
     with open_stack_region() as region:
         region.no_capacity("a", "b", "c")
-        region.cluster(3, settings={"backup": {"prefix": "old/"}, "node": {"java": "/opt/java"}})
+        region.cluster(3)
         region.group(0, name="of-another-team")
         yield region
 
 
-def test_settings_come_from_the_user_data_but_not_the_programs_and_the_proxy(region: StackRegion) -> None:
-    found = discovery.load_cluster_settings(CLUSTER, None, {})
+def test_settings_come_from_the_stack_but_not_the_programs_and_the_proxy(region: StackRegion) -> None:
+    told = {"aws": {"bucket": BUCKET, "proxy": "http://127.0.0.1:9"}, "backup": {"prefix": "old/"}, "node": {"java": "/opt/java"}}
+    region.client("ssm").put_parameter(Name="/zkboot/own/stack", Value=json.dumps(told), Type="String")
+    found = discovery.load_cluster_settings("own", None, {})
     assert (found.aws.bucket, found.backup.prefix, found.node.java, found.aws.proxy) == (BUCKET, "old/", "java", "")
 
 
@@ -47,6 +49,16 @@ def test_the_parameter_of_a_stack_is_enough(region: StackRegion) -> None:
     found = discovery.load_cluster_settings("new", None, {})
     assert (found.backup.bucket, found.backup.prefix, found.timing.recover_interval) == ("theirs", "backups/new/", 90)
     assert found.timing.start_limit == 120
+
+
+def test_a_stack_without_its_parameter_needs_an_apply_or_the_bucket(region: StackRegion) -> None:
+    ssm, name = region.client("ssm"), f"/zkboot/{CLUSTER}/stack"
+    stack = ssm.get_parameter(Name=name)["Parameter"]["Value"]
+    ssm.delete_parameter(Name=name)
+    refused, with_bucket = run_zkboot_cli("backups"), run_zkboot_cli("backups", "--set", f"aws.bucket={BUCKET}")
+    ssm.put_parameter(Name=name, Value=stack, Type="String")
+    assert (refused.code, with_bucket.code) == (2, 0)
+    assert f"{name} is missing" in refused.err and "terraform apply" in refused.err and "--set aws.bucket=" in refused.err
 
 
 def test_the_backups_of_a_stack_that_is_gone_need_only_the_bucket(region: StackRegion) -> None:

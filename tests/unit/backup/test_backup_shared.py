@@ -219,7 +219,7 @@ def test_the_rules_of_one_region_delete_nothing_of_the_other(settings: Settings)
     assert planned.keep_reasons[US] == "it belongs to cluster us, which may still run"
 
 
-@pytest.mark.parametrize("stream", ["on", "off", "unreadable"])
+@pytest.mark.parametrize("stream", ["on", "off"])
 @pytest.mark.parametrize("recorded", [True, False])
 def test_a_rehearsal_in_the_bucket_of_copies_deletes_nothing_of_production(
     settings: Settings, monkeypatch: pytest.MonkeyPatch, stream: str, recorded: bool
@@ -232,14 +232,6 @@ def test_a_rehearsal_in_the_bucket_of_copies_deletes_nothing_of_production(
         shelf.objects |= {
             segments.build_segment_key("streams/orders/", ClusterIdentity(whose, 1), 1, 2, 1): b"" for whose in ("eu", "young")
         }
-
-    def without_the_stream(prefix: str) -> ObjectListing:
-        if prefix != PREFIX:
-            raise UnknownFact("SlowDown")
-        return Shelf.list(shelf, prefix)
-
-    if stream == "unreadable":
-        shelf.list = without_the_stream
     strict = settings._replace(backup=settings.backup._replace(keep_count=1, keep_days=0, stream_days=0))
     world: Any = SimpleNamespace(store=None)
     planned = prune.plan_prune(world, make_repository(shelf, PREFIX), strict)

@@ -47,7 +47,6 @@ READINGS = {
     "migrate.adoption_checks.require_adoptable": [],
     "migrate.adoption_checks._find_second_server_obstacles": [],
     "operator.key_replacement._is_company_ca": False,
-    "record.store.read_reports": {"i-1": SimpleNamespace(desired_tls_stage=0)},
     "remote.cluster_facts.gather_cluster_facts": SimpleNamespace(pause=None, members=[SimpleNamespace(id="i-1")]),
     "remote.cluster_health.list_unmet_wait_conditions": [],
     "remote.discovery.build_aws_settings": Aws("b"),
@@ -105,7 +104,6 @@ def test_the_name_of_another_cluster_changes_nothing(line: str) -> None:
     [
         ("adopt --through 127.0.0.1", "migrate.adoption_checks._find_second_server_obstacles", ["the former server runs again"]),
         ("restart --new-password --cluster orders", "remote.cluster_health.list_unmet_wait_conditions", ["a refresh"]),
-        ("restart --new-password --cluster orders", "record.store.read_reports", {}),
         ("authority replace --cluster orders", "aws.s3_store.S3Store.get_secret", None),
         ("client replace billing --cluster orders", "aws.s3_store.S3Store.get_secret", None),
     ],
