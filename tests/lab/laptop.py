@@ -7,7 +7,7 @@ import tempfile
 import threading
 import uuid
 from collections.abc import Iterator
-from contextlib import contextmanager, redirect_stderr, redirect_stdout
+from contextlib import contextmanager, redirect_stderr, redirect_stdout, suppress
 from string import Template
 from typing import Any, NamedTuple
 
@@ -51,7 +51,9 @@ class StackRegion(Region):
         self.client("autoscaling").create_or_update_tags(Tags=[tag | {"PropagateAtLaunch": False}])
         stack = {section: group.plan.settings.get(section) for section in ("zookeeper", "timing", "backup")}
         parameter = {"Name": f"/zkboot/{group.plan.cluster}/stack", "Value": json.dumps({**stack, "aws": {"bucket": BUCKET}})}
-        self.client("ssm").put_parameter(**parameter, Type="String", Overwrite=True)
+        ssm = self.client("ssm")
+        with suppress(ssm.exceptions.ParameterAlreadyExists):  # `signed_in` has written it
+            ssm.put_parameter(**parameter, Type="String")
         return group
 
     def _power_on(self, instance: Any, asg: Any) -> None:
