@@ -89,6 +89,11 @@ def test_a_clients_empty_znode_comes_back_where_the_rows_own_has_come_and_gone()
     assert not outcome.violation, "\n".join(outcome.story)
 
 
+def test_a_refusal_may_advise_a_backup_whose_damage_nobody_has_found() -> None:
+    outcome = play(draw_plot(462199137))
+    assert not outcome.violation, "\n".join(outcome.story)
+
+
 def test_a_mistake_that_is_followed_by_an_expired_queue_repeats_no_number() -> None:
     outcome = play(draw_plot(510))
     assert not outcome.violation, "\n".join(outcome.story)

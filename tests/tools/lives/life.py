@@ -127,11 +127,18 @@ class Life:
                 next(bucket for bucket in self.cluster.buckets if bucket.name == bucket_name).put(key, b"{}\n")
         if error and (point := EARLIER_POINT_PATTERN.search(error.next_step)):
             self.counts["obeyed advice"] += 1
+            known_damage = self._list_marked_backups()
             earlier = self.ask(f"show / {point[1]}{''.join(re.findall(' --from [^ ]+ --of [^ ]+', command))}")
             # A point behind a gap is refused before the stream is read. Damage in that stream then gives its own advice.
             meets_damage = "does not reach" in error.problem and EARLIER_POINT_PATTERN.search(earlier.text)
-            require(not earlier.error or meets_damage, "useless advice", f"{point[1]} fails too")
+            # Nor does the refusal read the backup that it names, so only the advised command can find damage in it.
+            has_found_damage = any(f"of backup {name}" in error.problem for name in self._list_marked_backups() - known_damage)
+            require(not earlier.error or meets_damage or has_found_damage, "useless advice", f"{point[1]} fails too")
         return answer
+
+    def _list_marked_backups(self) -> set[str]:
+        keys = (key for bucket in self.cluster.buckets for key in bucket.written)
+        return {key.rpartition("/")[2].removesuffix(".damaged.json") for key in keys if key.endswith(".damaged.json")}
 
     def _run_command(self, command: str, cluster: Cluster) -> Answer:
         with self.running_zkboot(cluster, f"zkboot {command}") as answer:
