@@ -103,7 +103,7 @@ SEEDED_RUNS = {
     "sequences": SeededRun(
         f"make sequences SEED={{seed}} COUNT={{count}} JOBS=3 {FORGETFUL_NETWORK}",
         f"make sequences SEED={{seed}} COUNT=1 {FORGETFUL_NETWORK}",
-        batch=6,
+        batch=3,
         minutes=8,
         read_failed_seeds=read_failed_sequences,
     ),

@@ -58,7 +58,8 @@ class Runner(NamedTuple):
     def run_tests(self, names: Sequence[str], jobs: int, is_over: Callable[[], bool]) -> None:
         """pytest stores the result of each test that ends before `is_over` holds."""
         (self.folder / DUE_TESTS).write_text("\n".join(names), encoding="utf-8")
-        recorder = ("-p", "tests.tools.nightly.recorder", f"--nightly-results={self.folder}")
+        recorder = ["-p", "tests.tools.nightly.recorder", f"--nightly-results={self.folder}"]
+        recorder += ["-W", "ignore::pytest.PytestAssertRewriteWarning"]  # it imports modules of tests/ before conftest.py does
         workers = ("-n", str(jobs), "--no-loadscope-reorder") if jobs > 1 else ()
         self._execute([*PYTEST, "-m", "long", *recorder, *workers, "--allowed-skips=.ci/skips"], None, {}, is_over)
 
