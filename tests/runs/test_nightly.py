@@ -14,6 +14,7 @@ from xml.etree import ElementTree
 import pytest
 
 from tests.lab.programs import ROOT
+from tests.tools.aws_check import stories
 from tests.tools.nightly.__main__ import main
 from tests.tools.nightly.checkout import Checkout
 from tests.tools.nightly.plan import RUNS, SEEDED_RUNS, Plan, Run, SeededRun
@@ -263,3 +264,9 @@ def test_the_newest_python_is_tested_with_the_path_of_an_ordinary_user(tmp_path)
     (tmp_path / "Makefile").write_text("test:\n\t@echo $$PATH >path\n")
     subprocess.run(shlex.split(RUNS["newest-python"].command), cwd=tmp_path, check=True)
     assert (tmp_path / "path").read_text() == "/usr/local/bin:/usr/bin:/bin\n"
+
+
+def test_the_check_in_the_lab_accepts_each_of_its_runs_and_plays_each_story_once() -> None:
+    selections = [run.command.partition("ONLY=")[2] for name, run in RUNS.items() if name.startswith("aws-check/")]
+    played = [story.name for selection in selections for story in stories.choose(selection)]
+    assert sorted(played) == sorted(story.name for story in stories.STORIES)

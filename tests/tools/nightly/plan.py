@@ -7,7 +7,6 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import NamedTuple
 
-from tests.tools.aws_check.stories import STORIES
 from tests.tools.lives.__main__ import Result as Life
 from tests.tools.mutants.listed_guards import read_guards
 from tests.tools.report.played import Results
@@ -18,9 +17,13 @@ NEWEST_PYTHON = "python3.15"
 NEWEST_INTERPRETER = shlex.quote(shutil.which(NEWEST_PYTHON) or NEWEST_PYTHON)  # USER_PATH may not lead to it
 USER_PATH = "/usr/local/bin:/usr/bin:/bin"  # Debian gives no sbin folder to a user who is not root
 CORE_STORIES = ("kill", "terminate", "reboot", "majority", "restore", "znode")
-# The core leaves little of a night, so the long runs are divided.
-OTHER_STORIES = [story.name for story in STORIES if story.name not in CORE_STORIES]
-STORIES_PER_RUN = 4
+# The whole check would take all that the core leaves of a night, so the long runs are divided.
+OTHER_STORIES = (
+    ("idle", "disk", "early", "grow", "shrink"),
+    ("dead", "lost", "change"),
+    ("back", "look", "rewind", "halt"),
+    ("tls", "revoke", "restart", "balancer"),
+)
 GUARDED = dict.fromkeys("/".join(guard.file.split("/")[:2]).removeprefix("zkboot/") for guard in read_guards())
 
 
@@ -65,8 +68,7 @@ def read_failed_sequences(folder: Path) -> list[str]:
 def list_aws_checks() -> dict[str, Run]:
     modules = ("tests.lab.full", "tests.tools.aws_check")
     runs = {"aws-check/core": Run(f"make aws-check LAB=1 ONLY={','.join(CORE_STORIES)}", modules, is_core=True)}
-    for first in range(0, len(OTHER_STORIES), STORIES_PER_RUN):
-        stories = OTHER_STORIES[first : first + STORIES_PER_RUN]
+    for stories in OTHER_STORIES:
         runs[f"aws-check/{'+'.join(stories)}"] = Run(f"make aws-check LAB=1 AMI=ready ONLY={','.join(stories)}", modules)
     return runs
 
