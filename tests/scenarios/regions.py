@@ -47,7 +47,8 @@ def launched(zk: Group, size: int) -> Group:
     tag = {"ResourceId": plan.name, "ResourceType": "auto-scaling-group", "Key": "zkboot:cluster", "Value": plan.cluster}
     zk.region.client("autoscaling", plan.aws_region).create_or_update_tags(Tags=[tag | {"PropagateAtLaunch": False}])
     stack = json.dumps({**plan.settings, "aws": {"bucket": plan.bucket}})
-    zk.region.client("ssm", plan.aws_region).put_parameter(Name=f"/zkboot/{plan.cluster}/stack", Value=stack, Type="String")
+    ssm = zk.region.client("ssm", plan.aws_region)
+    ssm.put_parameter(Name=f"/zkboot/{plan.cluster}/stack", Value=stack, Type="String", Overwrite=True)
     zk.region.client("logs", plan.aws_region).create_log_group(logGroupName=f"/zkboot/{plan.cluster}")
     zk.scale(size)
     zk.wait_until(lambda: len(zk.living) == size, "all are launched")
