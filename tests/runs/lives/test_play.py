@@ -94,6 +94,11 @@ def test_a_refusal_may_advise_a_backup_whose_damage_nobody_has_found() -> None:
     assert not outcome.violation, "\n".join(outcome.story)
 
 
+def test_the_wait_for_an_upload_ends() -> None:
+    outcome = play(draw_plot(179473008))
+    assert not outcome.violation, "\n".join(outcome.story)
+
+
 def test_a_mistake_that_is_followed_by_an_expired_queue_repeats_no_number() -> None:
     outcome = play(draw_plot(510))
     assert not outcome.violation, "\n".join(outcome.story)

@@ -31,6 +31,7 @@ from zkboot.loop import cycle
 from zkboot.migrate import backup_import, snapshot_conversion
 from zkboot.record import json_format
 from zkboot.restore import execution, planning, scratch_server
+from zkboot.stream import reachable_point
 from zkboot.subtree import live_ensemble, writer
 from zkboot.upkeep import backup_creation, lease, node_facts
 
@@ -72,6 +73,8 @@ def connect_zkboot(life: Life) -> Iterator[None]:
     patches: list[tuple[object, str, object]] = [
         (live_ensemble, "LiveEnsemble", SimpleNamespace(from_settings=lambda *_: live)),
         (writer, "secrets", SimpleNamespace(token_hex=lambda length: "00" * length)),
+        # No upload arrives during a command, and 90 searches of a long stream would exceed the limit of steps.
+        (reachable_point, "POLL_SECONDS", reachable_point.TRANSACTION_WAIT_SECONDS),
         (os, "fsync", do_nothing),
         (os, "nice", do_nothing),
         (lease, "threading", SimpleNamespace(Lock=threading.Lock, Event=threading.Event, Thread=lambda **_: idle_thread)),
