@@ -142,3 +142,9 @@ def test_a_report_is_deleted_only_without_a_doubt(directed: Director, monkeypatc
         context = with_facts(context, record=context.record._replace(state=GenerationState.RESEEDING))
     terminated_instances.delete_old_reports(context.world, context.settings, context.view)
     assert ("i-gone" in records.list_reports(directed.sim.bucket, "c")) == bool(doubt)
+
+
+def test_each_report_lets_an_observer_of_0_22_0_join(directed: Director) -> None:
+    """During an upgrade or a rollback, such an observer waits until each member's stored report has the field."""
+    reports = [directed.report(node) for node in directed.grow(3)]
+    assert [report and report.observers for report in reports] == [True] * 3
