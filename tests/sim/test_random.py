@@ -28,6 +28,10 @@ def test_status_does_not_say_down_of_a_member_that_serves_with_a_damaged_disk() 
     assert not schedule.run(34353, schedule.NOT_IN_PINNED_SEEDS).found
 
 
+def test_a_reseed_waits_for_a_leader_that_is_cut_off_from_its_followers() -> None:
+    assert not schedule.run(89491891).found
+
+
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("seeds", SCHEDULES, ids=["the first", "the others"])
 def test_random_schedules_end_well(seeds: range) -> None:

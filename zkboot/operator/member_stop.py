@@ -69,7 +69,11 @@ def describe_stop_progress(missing: list[str] | Unknown) -> str:
 
 
 def find_members_not_yet_stopped(last_cycle: CycleResult, record: ClusterRecord) -> list[str] | Unknown:
-    """Return the living members that have not stopped and reported yet. While a quorum serves, return the members that serve."""
+    """Return the living members that have not stopped and reported yet.
+
+    While there is a quorum, return the members that serve, and always the leader: a leader whose health probe has timed out does
+    not count as serving, but its ensemble can still acknowledge writes.
+    """
     observation = last_cycle.observation
     if observation is None:
         return Unknown(last_cycle.message)
@@ -89,7 +93,7 @@ def find_members_not_yet_stopped(last_cycle: CycleResult, record: ClusterRecord)
         return [
             view.instance_id_of(server) or server.address
             for server in view.quorum.configuration.servers
-            if server.id in view.quorum.serving
+            if server.id in view.quorum.serving or server.id == view.quorum.leader
         ]
     return [
         instance_id

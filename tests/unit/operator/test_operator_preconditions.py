@@ -180,6 +180,13 @@ def test_members_that_do_not_stop_are_named_while_they_serve() -> None:
     assert member_stop.find_members_not_yet_stopped(unknown, record) == Unknown("ec2: throttled")
 
 
+def test_a_leader_whose_probes_time_out_has_not_stopped() -> None:
+    record = RECORD._replace(intent=Intent("reseed", "i-1", "", 0.0))
+    quorum = SERVING_OBSERVATION.quorum._replace(leader=3, serving=frozenset())
+    cycle = CYCLE_RESULT._replace(observation=SERVING_OBSERVATION._replace(record=record, quorum=quorum))
+    assert member_stop.find_members_not_yet_stopped(cycle, record) == ["i-3"]
+
+
 def test_what_has_begun_meanwhile_is_not_canceled(monkeypatch: pytest.MonkeyPatch) -> None:
     """The seed writes the record right before the operator cancels the command."""
     record = RECORD._replace(intent=Intent("restore", "i-1", "backup-1", 0.0))
