@@ -94,6 +94,11 @@ def test_a_refusal_may_advise_a_backup_whose_damage_nobody_has_found() -> None:
     assert not outcome.violation, "\n".join(outcome.story)
 
 
+def test_a_client_may_create_an_empty_znode_in_a_branch_that_the_undo_leaves_deleted() -> None:
+    outcome = play(draw_plot(568671240))
+    assert not outcome.violation, "\n".join(outcome.story)
+
+
 def test_the_wait_for_an_upload_ends() -> None:
     outcome = play(draw_plot(179473008))
     assert not outcome.violation, "\n".join(outcome.story)

@@ -50,7 +50,7 @@ class Applications:
         self.job_sessions: set[int] = set()  # each was opened for one piece of work, like a step of a shell loop
         self.deleted_paths: set[str] = set()  # since their last creation with data
         self._given_up: set[str] = set()  # deleted, which was possible only because the mistake had taken their children
-        self._created_again_in_race: set[str] = set()
+        self.created_again_in_race: set[str] = set()
         self._written_in_race: set[str] = set()
         self.undecided_paths: set[str] = set()  # whether these come back depends on the moment at which an undo has looked
         self._sessions = [cluster.open_session(random.choice(SERVER_IDS))]
@@ -134,10 +134,10 @@ class Applications:
     def _note_race(self, write: Write) -> None:
         path, alone = write.path, self.tree_alone
         if write.op in CREATES and path in alone:
-            self._created_again_in_race.add(path)
+            self.created_again_in_race.add(path)
             if path in self._given_up:
                 self.undecided_paths.update(below for below in alone if below.startswith(f"{path}/"))
-        has_come_and_gone = write.op is Op.DELETE and path in self._created_again_in_race
+        has_come_and_gone = write.op is Op.DELETE and path in self.created_again_in_race
         if has_come_and_gone:
             self.undecided_paths.update(below for below in alone if is_in_subtree(below, path))
         if write.op in (Op.SET_DATA, Op.SET_ACL):

@@ -362,8 +362,12 @@ def _judge_tree(end: State, chosen: list[Row], applications: Applications) -> No
     damaged = {write.path for row in chosen for _, write in row.changes}
     for path in {write.path for write in writes if write.op is Op.DELETE_CONTAINER} & alone.keys() & tree.keys() & damaged:
         undecided[path] = alone[path]
-    for path in {path for row in chosen for path in undos.list_paths_below_replaced_parents(row, end)}:
-        alone.pop(path, None)
+    for row in chosen:
+        for path in undos.list_paths_below_replaced_parents(row, end, applications.created_again_in_race) & alone.keys():
+            if path in tree:
+                undecided[path] = alone[path]
+            else:
+                del alone[path]
     # Both trees get the open results of a race, because these decide whether their containers are empty.
     raced = {path: tree[path] for path in applications.undecided_paths & tree.keys()}
     raced |= {path: alone[path] for path in applications.undecided_paths & alone.keys()}

@@ -168,10 +168,14 @@ def _is_missing_without_row(parent: str, since_deletion: list[Change], row: Row,
     return all(path in rows_paths for path in tree if is_in_subtree(path, parent))
 
 
-def list_paths_below_replaced_parents(row: Row, end: State) -> set[str]:
-    """Return the row's znodes that stay deleted, because a client has put a new znode in the place of a parent."""
+def list_paths_below_replaced_parents(row: Row, end: State, created_in_race: set[str]) -> set[str]:
+    """Return the row's znodes that stay deleted, because a client has put a new znode in the place of a parent.
+
+    An empty znode that a client has created during an undo counts as missing, because the undo may have looked earlier.
+    """
     since = _list_lasting_changes(end, row.changes[0].state.zxid)
-    missing = (change for change in row.changes if change.write.path not in end.tree and change in since)
+    existing = {path for path, znode in end.tree.items() if znode.data or path not in created_in_race}
+    missing = (change for change in row.changes if change.write.path not in existing and change in since)
     return {change.write.path for change in missing if _find_deleted_branch(change, since, row, end.tree) in end.tree}
 
 
