@@ -24,10 +24,11 @@ def cache_by_key(function: Callable[..., Any], key_of: Callable[..., Hashable]) 
 
 @cache
 def add_caches_to_botocore() -> None:
-    """Share the aliases of the events' names, the clients' methods, and the parsed rules for each service's endpoint."""
+    """Share the events' aliases, the checks of their handlers, the clients' methods, and the parsed rules of each endpoint."""
     from botocore import client, endpoint_provider, hooks
 
     hooks.EventAliaser._alias_event_name = hooks.EventAliaser(None)._alias_event_name
+    hooks.accepts_kwargs = cache_by_key(hooks.accepts_kwargs, lambda handler: getattr(handler, "__code__", type(handler)))
     client.ClientCreator._create_api_method = cache_by_key(
         client.ClientCreator._create_api_method, lambda creator, method, operation, service: (service.service_name, operation)
     )
@@ -47,9 +48,12 @@ def add_caches_to_botocore() -> None:
 
 @cache
 def add_caches_to_moto() -> None:
-    """Remember under which names moto looks for each field of an answer in its own objects."""
+    """Remember under which names moto looks for each field of an answer in its own objects, and which actions it has."""
+    from moto.core import responses
     from moto.core.serialize import XFormedAttributePicker
 
+    # The key has the names too, because the lab adds actions to moto's classes and removes them again.
+    responses.method_names_from_class = cache_by_key(responses.method_names_from_class, lambda service: (service, *dir(service)))
     list_names = XFormedAttributePicker.get_possible_keys
     XFormedAttributePicker.get_possible_keys = cache_by_key(
         lambda picker, field: tuple(dict.fromkeys(list_names(picker, field))),

@@ -451,11 +451,14 @@ class Region:
 
         After `deadline` seconds, raise ConditionTimeout with each machine's last log lines.
         """
-        until = time.monotonic() + deadline
+        asked = began = time.monotonic()
         while not (value := condition()):
-            if time.monotonic() > until:
+            now = time.monotonic()
+            if now > began + deadline:
                 raise ConditionTimeout(f"not within {deadline:g} s: {what}\n{self.log_excerpt()}")
-            time.sleep(0.1)
+            # A costly condition is asked less often. Otherwise it would take the processor from the machines that it waits for.
+            time.sleep(min(max(4 * (now - asked), 0.1), 0.5))
+            asked = time.monotonic()
         return value
 
     def log_excerpt(self) -> str:

@@ -10,13 +10,14 @@ from typing import Any
 
 from tests.lab import ensemble, processes
 from tests.lab.group import TIMEOUT_SECONDS, Group
-from tests.lab.ledger import WRITE_INTERVAL_SECONDS, Ledger
+from tests.lab.ledger import Ledger
 from tests.lab.machines import VOLUME_MARKER, Machine
 from tests.lab.region import BUCKET, Region
 from zkboot.host.clock import SystemClock
 from zkboot.loop.lock import hold_node_lock
 
 NODE_STATE_FILE = "var/zkboot/state.json"  # below a machine's root
+WRITE_INTERVAL_SECONDS = 0.1  # at the ledger's own pace, the client and the servers need a third of a core
 LONG_TIMEOUT_SECONDS = (
     400.0  # seconds: the deadline of steps that take several generations or many machines; no scenario depends on its length
 )
@@ -26,12 +27,12 @@ LONG_TIMEOUT_SECONDS = (
 
 
 @contextmanager
-def assert_no_write_lost(zk: Group, pause: float = WRITE_INTERVAL_SECONDS) -> Iterator[Ledger]:
+def assert_no_write_lost(zk: Group) -> Iterator[Ledger]:
     """Write during the whole block, and check at its end that every acknowledged write can be read.
 
     The block starts when writes are acknowledged.
     """
-    with Ledger(zk, pause=pause) as ledger:
+    with Ledger(zk, pause=WRITE_INTERVAL_SECONDS) as ledger:
         ledger.wait_writing(LONG_TIMEOUT_SECONDS)
         yield ledger
     assert ledger.report is not None

@@ -35,7 +35,13 @@ NO_STREAM = {"backup": {"stream": "off"}}
 LONG_TIMEOUTS = {"zookeeper": {"sync_limit": 20}, "timing": {"start_limit": 120, "ask_timeout": 5}}
 # None of them is ZooKeeper's default.
 CUSTOM_PORTS = {"client_port": 12181, "quorum_port": 12888, "election_port": 13888}
-SMALL_JVM_FLAGS = ("-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:CICompilerCount=1", "-XX:-UsePerfData")
+SMALL_JVM_FLAGS = (
+    "-XX:+UseSerialGC",
+    "-XX:TieredStopAtLevel=1",
+    "-XX:CICompilerCount=1",
+    "-XX:CompileThresholdScaling=5",  # most servers of a test end before the compilation of their start-up code has paid off
+    "-XX:-UsePerfData",
+)
 
 
 def zookeeper_home() -> Path:
