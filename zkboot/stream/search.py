@@ -116,11 +116,14 @@ def _find_chain(
 ) -> RestoreChain | None:
     """Return the chain from the first of these backups that leads to the restore point; None if no backup does."""
     cutoff = find_cutoff(stream, restore_point)
+    adopted = None  # another cluster's zxids count only if this cluster's own past has no answer
     for backup in backups:
         entry, manifest = backup
         lineage = next(iter(stream.split_by_lineage(manifest).values()))
         if _may_end_after_restore_point(entry, manifest, lineage, restore_point, cutoff):
             continue
+        if not adopted and manifest.cluster_id != stream.metadata.cluster_id and restore_point.zxid == manifest.last + 1:
+            adopted = reach.build_chain(backup, lineage, (), now)
         gap_reason = ""
         if cutoff and _has_passed_cutoff(stream, manifest, cutoff, restore_point):
             gap_reason = _describe_gap_after_backup(stream, backup, cutoff, restore_point)
@@ -137,7 +140,7 @@ def _find_chain(
                 continue
         if manifest.cluster_id == stream.metadata.cluster_id:
             return reach.build_chain(backup, lineage, (), now)._replace(gap_reason=gap_reason)
-    return None
+    return adopted
 
 
 def _has_passed_cutoff(stream: Stream, backup: Manifest, cutoff: Cutoff, restore_point: RestorePoint) -> bool:

@@ -99,6 +99,11 @@ def test_a_client_may_create_an_empty_znode_in_a_branch_that_the_undo_leaves_del
     assert not outcome.violation, "\n".join(outcome.story)
 
 
+def test_a_refusal_may_advise_the_end_of_an_imported_backup() -> None:
+    outcome = play(draw_plot(5521796))
+    assert not outcome.violation, "\n".join(outcome.story)
+
+
 def test_the_wait_for_an_upload_ends() -> None:
     outcome = play(draw_plot(179473008))
     assert not outcome.violation, "\n".join(outcome.story)
