@@ -32,6 +32,10 @@ def test_a_reseed_waits_for_a_leader_that_is_cut_off_from_its_followers() -> Non
     assert not schedule.run(89491891).found
 
 
+def test_the_last_termination_waits_for_the_end_of_an_earlier_one() -> None:
+    assert not schedule.run(882978910).found
+
+
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("seeds", SCHEDULES, ids=["the first", "the others"])
 def test_random_schedules_end_well(seeds: range) -> None:

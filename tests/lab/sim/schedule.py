@@ -254,6 +254,8 @@ class Schedule:
             return
         sim.backups.has_random_backups = False
         self._timers.start()
+        # An instance that an earlier fault has terminated may still serve, and its end is not in order.
+        sim.run(RECOVERY_TIMEOUT_SECONDS, lambda: all(node.machine.state != "shutting-down" for node in sim.living()))
         sim.run(RECOVERY_TIMEOUT_SECONDS, lambda: not self.faults.swapped_volumes and sim.settled())
         self._timers.make_up_for_missing_backup()
         if sim.settled() and not any(node.files.damaged for node in sim.living()):
